@@ -224,6 +224,7 @@ impl<'a> World<'a> {
             }
         }
         if self.checks == Checks::End {
+            self.checks = Checks::Steps;
             for at in self.replicas() {
                 self.mark(|| Mark::Read { at });
                 self.read_and_check(at)?;

@@ -28,18 +28,22 @@ impl Schedule {
         let mut forms = rng.one_of(&[all_forms, &[Form::Delta], &[Form::Op]]);
         if is_crowded {
             schedule.topology = Topology::Mesh;
-            schedule.late = 0;
+            // If there is room, a new device gets the whole history in one exchange.
+            schedule.replicas = (schedule.replicas + 1).min(most);
+            schedule.late = u8::from(schedule.replicas > 3 && !rng.one_in(4));
             faults.clear();
             forms = rng.one_of(&[forms, &[Form::Delta]]);
         }
-        if rng.one_in(2) {
-            faults.extend((0..schedule.replicas).map(|at| Step::Restart { at, damage: [0, 0] }));
-        }
         schedule.form = rng.one_of(forms);
 
+        let writers = schedule.replicas - schedule.late;
+        let mut links = schedule.links();
+        if is_crowded {
+            links.retain(|(a, b)| *a.max(b) < usize::from(writers));
+        }
         let mut session = Session {
-            writers: schedule.replicas - schedule.late,
-            links: schedule.links(),
+            writers,
+            links,
             forms,
             faults,
             edits_per_exchange: rng.one_of(if is_crowded { &[2, 3] } else { &[1, 4, 8, 16] }),
@@ -47,6 +51,7 @@ impl Schedule {
             phase: rng.one_of(&[8, 32, 256]),
             delays: !is_crowded && rng.one_in(2),
             answers: !is_crowded && rng.one_in(2),
+            exchanges_per_restart: rng.one_of(&[2, 8, 256]),
             mix: Mix::new(rng),
             writer: 0,
             steps: Vec::new(),
@@ -65,6 +70,7 @@ struct Session {
     forms: &'static [Form],
     faults: Vec<Step>,
     edits_per_exchange: usize,
+    exchanges_per_restart: usize,
     /// The average number of edits before a writer is chosen again.
     burst: usize,
     /// The average number of edits with one mix.
@@ -111,6 +117,10 @@ impl Session {
         let (a, b) = rng.one_of(&self.links);
         let (from, to) = if rng.one_in(2) { (a as u8, b as u8) } else { (b as u8, a as u8) };
         let form = rng.one_of(self.forms);
+        // An app syncs as soon as it has started, while much of its file is not decoded yet.
+        if rng.one_in(self.exchanges_per_restart) {
+            self.steps.push(Step::Restart { at: to, damage: [0, 0] });
+        }
         if self.delays && !rng.one_in(4) {
             self.steps.push(Step::Send { from, to, form });
             // A second message on the same link can overtake the first, or be combined with it.

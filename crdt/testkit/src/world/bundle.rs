@@ -12,6 +12,8 @@ use crate::schedule::Form;
 const COMBINES: u8 = 128;
 const NESTS: u8 = 64;
 const SHUFFLES: u8 = 32;
+/// The most batches into which shuffled packets are combined.
+const BATCHES: usize = 3;
 
 impl World<'_> {
     fn does(&self, way: u8) -> bool {
@@ -51,8 +53,12 @@ impl World<'_> {
             self.checks > Checks::End && self.faces.is_deterministic && !self.edits.has_buffered(known);
         let copy = compares.then(|| self.node(to).state.clone());
 
-        let combined = self.combined(to, form, combine, &packets);
-        combined.apply_to(&mut self.node_mut(to).state);
+        // Of shuffled operations, each batch can both need and release some of the others.
+        let batches = if self.does(SHUFFLES) { BATCHES } else { 1 };
+        for batch in packets.chunks(packets.len().div_ceil(batches).max(2)) {
+            let combined = self.combined(to, form, combine, batch);
+            combined.apply_to(&mut self.node_mut(to).state);
+        }
         let Some(mut copy) = copy else { return Ok(()) };
         one_by_one(&packets, &mut copy);
         let law = if form == Form::Op { Law::OpIsState } else { Law::DeltaIsState };
@@ -63,7 +69,7 @@ impl World<'_> {
     /// A server that compacts its log also combines what was combined before.
     fn combined(&mut self, to: u8, form: Form, combine: Combine, packets: &[Packet]) -> Packet {
         let count = packets.len();
-        if count == 2 || !self.does(NESTS) {
+        if count <= 2 || !self.does(NESTS) {
             self.note(to, '⊕', || format!("combines {count} {form}s"));
             return combine(&self.node(to).state, packets);
         }

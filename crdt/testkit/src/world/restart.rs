@@ -1,7 +1,7 @@
 //! The steps that replace a replica: restarts, restores from backups, and clones.
 
-use super::World;
 use super::laws::hex;
+use super::{Checks, World};
 use crate::damage::damaged;
 use crate::erased::State;
 use crate::faces::CodecFace;
@@ -41,7 +41,7 @@ impl World<'_> {
 
     /// Replaces a replica with one that was read from its storage, and must show the same.
     fn continue_as(&mut self, at: u8, loaded: State, [before, after]: [&str; 2]) -> Checked {
-        if !self.is_buffering(at) {
+        if self.checks > Checks::End && !self.is_buffering(at) {
             let old_view = self.view(at);
             self.laws.alike(Law::RoundTrip, &[at], [(before, &old_view), (after, &loaded.view())])?;
         }
