@@ -26,7 +26,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--bug", action="append", help="only bugs with this faulty release or these words; can be repeated")
     add("--releases", nargs=2, metavar=("FAULTY", "FIXED"), help="try these releases instead of the listed bugs")
     add("--tool", choices=list(TOOLS), help="find the bugs with only this tool")
-    add("--budget", type=float, default=60, help="CPU seconds for each search; wall seconds in speed (default: 60)")
+    add("--budget", type=float, default=120, help="CPU seconds for each search; wall seconds in speed (default: 120)")
     add("--seed", type=int, default=1, help="the first seed (default: 1)")
     add("--pairs", type=int, default=3, help="pairs of runs in speed (default: 3)")
     arguments = parser.parse_args()

@@ -26,7 +26,8 @@ def check(libraries: list[Library], seed: int, budget: float) -> None:
             summary = json.loads(search.run.output)
             folder = TARGET / "fixed" / f"{library.name}-{version}-seed-{seed}"
             folder.mkdir(parents=True, exist_ok=True)
-            command = kit.fuzz_command(subject, seed, DAY, "--out", folder, "--schedules", str(summary["schedules"]))
+            limits = ["--schedules", str(summary["schedules"]), "--shrink-for", "30s"]
+            command = kit.fuzz_command(subject, seed, DAY, "--out", folder, *limits)
             shrunk = cpu.run(command, math.inf, folder)
             report = folder / "report.txt"
             report.write_text(shrunk.output + shrunk.errors)

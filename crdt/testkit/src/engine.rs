@@ -79,10 +79,14 @@ impl Engine {
         let failure = traced.failure.unwrap_or(failure);
         schedule.steps.truncate(failure.step.saturating_add(1));
 
-        let mut story = match self.shrink_time {
-            Some(Duration::ZERO) => Counterexample::new(schedule, traced.needed_choices, traced.trace),
-            _ => self.shrunk(schedule, found_by, failure.broken.law),
-        };
+        let mut story = Counterexample::new(schedule.clone(), traced.needed_choices, traced.trace);
+        if self.shrink_time != Some(Duration::ZERO) {
+            let shrunk = self.shrunk(schedule, found_by, failure.broken.law);
+            // A flaky failure can lead the shrinker to a schedule that passes.
+            if shrunk.law().is_some() {
+                story = shrunk;
+            }
+        }
         story.from = from;
         if story.trace.broken.is_none() {
             let mut broken = *failure.broken;
@@ -157,11 +161,6 @@ impl Engine {
             }
             world.settle(schedule.form)
         });
-        // A call that was put off must not fail during the next schedule.
-        let flushed = caught(|| {
-            self.faces.flush();
-            Ok(())
-        });
 
         let ends =
             if pace == Pace::Traced { quietly(|| world.ends()).unwrap_or_default() } else { Vec::new() };
@@ -170,9 +169,11 @@ impl Engine {
         let trace = world.take_trace().unwrap_or(Trace::new(schedule.replicas));
         let dropped = caught(|| {
             drop(world);
+            // A call that was put off, such as freeing a damaged replica, must not fail during the next schedule.
+            self.faces.flush();
             Ok(())
         });
-        let broken = result.and(flushed).and(dropped).err();
+        let broken = result.and(dropped).err();
         let trace = Trace { ends, broken: broken.as_deref().cloned(), ..trace };
         Played { failure: broken.map(|broken| Failure { step, broken }), counts, needed_choices, trace }
     }

@@ -116,6 +116,10 @@ impl Connection {
         self.is_killed = true;
     }
 
+    pub(super) fn is_alive(&self) -> bool {
+        !self.is_killed
+    }
+
     /// Shortens the timeout after a hang.
     pub(super) fn expect_hangs(&mut self) {
         self.has_hung = true;

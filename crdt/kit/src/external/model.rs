@@ -48,7 +48,7 @@ where
         description.options();
     kit = kit.situations(description.situations()).shrink_for(shrink_time);
     if description.is_running() {
-        kit = kit.running().flush_with(running::flush);
+        kit = kit.running().flush_with(running::finish);
         if thorough {
             kit = kit.thorough();
         }

@@ -107,11 +107,27 @@ pub(super) fn flush() {
 /// Lets the processes forget the values that the kit has dropped. No [reference](Promise::reference) may be waiting to be
 /// used in a request.
 pub(super) fn drop_unused() {
-    if UNUSED.with_borrow(|unused| unused.iter().all(|numbers| numbers.len() < DROPPED_AT_ONCE)) {
-        return;
+    if UNUSED.with_borrow(|unused| unused.iter().any(|numbers| numbers.len() >= DROPPED_AT_ONCE)) {
+        drop_all_unused();
     }
+}
+
+/// Like [`flush`], and leaves nothing to be dropped later.
+pub(super) fn finish() {
+    // An open request keeps its result alive, so it must be answered first.
+    let answered = CALLER.with_borrow_mut(Caller::flush);
+    drop_all_unused();
+    let dropped = CALLER.with_borrow_mut(Caller::flush);
+    if let Err(message) = answered.and(dropped) {
+        crash::fail(message);
+    }
+}
+
+fn drop_all_unused() {
     for (build, numbers) in UNUSED.take().into_iter().enumerate() {
-        if !numbers.is_empty() {
+        let is_alive =
+            |caller: &Caller| caller.builds[build].connection.as_ref().is_none_or(Connection::is_alive);
+        if !numbers.is_empty() && CALLER.with_borrow(is_alive) {
             call(build, "drop", &Vec::from_iter(numbers.iter().map(u64::to_string)).join(","));
         }
     }

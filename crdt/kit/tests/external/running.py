@@ -86,6 +86,18 @@ class CombinesToTheLast(Log):
         return ops[-1]
 
 
+class IsDamagedByAnError(Log):
+    is_damaged = False
+
+    def prepare(self, now, command):
+        self.is_damaged |= len(self.entries) >= 3
+        assert not self.is_damaged
+        return super().prepare(now, command)
+
+    def dispose_replica(self):
+        assert not self.is_damaged
+
+
 class Reversed(Log):
     """Is right by itself, but disagrees with `Log`."""
 

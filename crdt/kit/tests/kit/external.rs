@@ -366,6 +366,7 @@ fn faults_of_running_replicas_are_found_and_replayed() {
         ("KeepsAStaleView", "law broken: "),
         ("DropsEarlyOps", "law broken: "),
         ("SavesOnlyItsOwn", "law broken: "),
+        ("IsDamagedByAnError", "in prepare"),
         ("CombinesToTheLast", "combines 2 ops"),
         ("CardsThatMustNotInterleave", "concurrent runs are interleaved"),
         ("CardsThatAppend", "but was before it"),
