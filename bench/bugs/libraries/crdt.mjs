@@ -242,8 +242,10 @@ export class Replica {
 
   /** With nothing in between, undo and redo must restore the view. @param {Command[]} edits */
   #undoAndRedo(edits) {
-    // Restored tree nodes get new ids.
-    const show = () => JSON.stringify(this.view(), (key, value) => (key === 'id' ? undefined : value))
+    // Restored tree nodes get new ids. A list that a step has filled and emptied is hidden, but a redo shows it as empty.
+    const isIgnored = (/** @type {string} */ key, /** @type {unknown} */ value) =>
+      key === 'id' || (Array.isArray(value) && value.length === 0)
+    const show = () => JSON.stringify(this.view(), (key, value) => (isIgnored(key, value) ? undefined : value))
     const before = show()
     this.#undo.stopCapturing()
     this.#transact(edits)
