@@ -5,17 +5,17 @@
 //! |---|---|
 //! | `doc` | the document and its methods |
 //! | `edit` | `Tx`, and the handles that edit each container type |
-//! | `reconcile` | the edits that turn a document into a given value |
+//! | `read`, `plain` | typed references, trees, cursors and spans; the content for serde |
 //! | `schema` | typed access through derived structs |
 //! | `undo`, `rebase` | running recorded edits again |
 //! | `utf16` | positions in UTF-16 code units, and Quill deltas that use them |
 
 pub(crate) mod doc;
 pub(crate) mod edit;
-mod lifting;
-pub(crate) mod moves;
+#[cfg(feature = "serde")]
+pub mod plain;
+pub(crate) mod read;
 pub(crate) mod rebase;
-pub(crate) mod reconcile;
 pub mod schema;
 pub(crate) mod undo;
 pub(crate) mod utf16;

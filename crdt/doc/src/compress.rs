@@ -18,6 +18,8 @@ use miniz_oxide::deflate::core::{
 use zune_inflate::{DeflateDecoder, DeflateOptions};
 
 mod bit_packed;
+pub(crate) mod damage;
+pub(crate) mod file_block;
 mod huffman;
 
 /// The highest ratio that deflate can reach. Input that claims more is invalid.

@@ -12,6 +12,7 @@
 // draw.rs          Graphviz and Mermaid output
 
 mod ancestry;
+pub(crate) mod derived;
 mod draw;
 mod horizon;
 mod landmarks;
@@ -28,7 +29,7 @@ use crdt_core::{Dot, ReplicaId, Span, VersionVector, messages};
 use smallvec::SmallVec;
 
 use crate::compress::Compressed;
-use crate::damage::Damage;
+use crate::compress::damage::Damage;
 
 pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;

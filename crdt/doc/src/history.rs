@@ -14,20 +14,22 @@
 //! | `exchange.rs` | sends and receives steps with deltas |
 //! | `timeline.rs` | remembers the patches of replayed steps, for diffs |
 
+pub(crate) mod backup;
 pub(crate) mod exchange;
 mod initial;
 mod log;
+pub(crate) mod rebase;
 mod steps;
 mod timeline;
 
 use crdt_core::internal::MAX_WITHOUT_HEADS;
 use crdt_core::{ReplicaId, Span, VersionVector, messages};
 
-use crate::change::Patch;
+use crate::changes::change::Patch;
+use crate::changes::observers::Observers;
 use crate::encoding::history::Step;
 use crate::graph::EventGraph;
 use crate::merge::apply_stored;
-use crate::observers::Observers;
 use crate::state::State;
 
 pub(crate) use steps::History;

@@ -2,6 +2,7 @@
 //! API of the `crdt` crate.
 
 mod bulk;
+pub(crate) mod dead_marks;
 mod savepoint;
 
 use crdt_core::Delta;
@@ -13,12 +14,12 @@ use crate::encoding::snapshot::unpacked;
 use crate::encoding::stored::{self, is_stored};
 use crate::value::Value;
 
-pub use crate::api::reconcile::diff_lines;
-#[cfg(feature = "serde")]
-pub use crate::api::reconcile::{BLOCK_ID_ATTRIBUTES, Passage, match_passages};
+pub use crate::api::doc::lineage::Lineage;
+pub use crate::api::read::rich::Formatter;
 pub use crate::encoding::runs::{with_runs, without_runs};
-pub use crate::lineage::Lineage;
-pub use crate::read::rich::Formatter;
+pub use crate::reconcile::diff_lines;
+#[cfg(feature = "serde")]
+pub use crate::reconcile::{BLOCK_ID_ATTRIBUTES, Passage, match_passages};
 pub use bulk::{freed_bytes, live_bytes};
 pub use savepoint::Savepoint;
 

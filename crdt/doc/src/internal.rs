@@ -4,7 +4,7 @@
 #[doc(no_inline)]
 pub use crate::blocks::{Outline, Runs, Splice};
 #[doc(no_inline)]
-pub use crate::derived::Purpose as DerivedPurpose;
+pub use crate::graph::derived::Purpose as DerivedPurpose;
 #[doc(no_inline)]
 pub use crate::hosting::*;
 #[doc(no_inline)]

@@ -4,96 +4,73 @@
 
 // The modules, from the bottom up. Each imports only those before it.
 //
-// hex, pointer, value, convert             plain values, and their serde and JSON forms
-// compress, file_block                     compression, and the blocks of indexed files
-// derived, graph, text                     derived ids, the event graph and the sequence CRDT
-// change, patch                            patches and conflicts, and applying patches to plain values
-// state                                    the replicated state: containers, lists, trees, marks and texts
-// encoding                                 the bytes of deltas, snapshots, files and incremental saves
-// backlog, undo, recorder                  what a transaction or merge changes, as inverse edits and as patches
-// conflicts, observers                     reports of concurrent edits, and who is told of changes
-// merge, buffer                            computing, validating and applying deltas, also out of order
-// history, backup, rebase                  past versions, rollbacks, and the edits of a replica that fell behind
-// read                                     typed references, trees, cursors and rich-text spans
-// lineage, api                             `Doc`, and the handles that edit one
-// blocks                                   rich text as a tree of blocks, on top of a text and its marks
-// dead_marks                               removing the links and images of deleted text
-// hosting, plain                           what a sync node and serde need of a document
+// compress     compression, the blocks of indexed files, and damage to them
+// graph        the event graph, and derived ids
+// text         the sequence CRDT
+// value        plain values, pointers to them, and their serde and JSON forms
+// matching     whether two values are the same record or block, and diffs; it knows no document
+// state        the replicated state: containers, lists, trees, marks and texts
+// encoding     the bytes of deltas, snapshots, files and incremental saves
+// changes      what a transaction or merge has changed: patches, conflicts and inverse edits
+// merge        computing, validating and applying deltas, also out of order
+// history      past versions, rollbacks, and the edits of a replica that fell behind
+// api          `Doc`, and the handles that read and edit one
+// reconcile    the edits that turn a document into a given value
+// blocks       rich text as a tree of blocks, on top of a text and its marks
+// hosting      what a sync node needs of a document; `internal` exports it
 
 mod api;
-#[cfg(feature = "arbitrary")]
-mod arbitrary;
-#[cfg(feature = "automerge")]
-mod automerge;
-mod backlog;
-mod backup;
 #[cfg(feature = "json")]
 pub mod blocks;
-mod buffer;
-mod change;
+mod changes;
 mod compress;
-mod conflicts;
-mod convert;
-mod damage;
-mod dead_marks;
-mod derived;
 mod encoding;
-mod file_block;
 pub mod graph;
-#[cfg(feature = "serde")]
-mod hex;
 mod history;
-mod hosted_collection;
 mod hosting;
 pub mod internal;
-mod lineage;
+mod matching;
 mod merge;
-mod observers;
-mod patch;
-#[cfg(feature = "serde")]
-pub mod plain;
-mod pointer;
-mod read;
-mod rebase;
-mod recorder;
+mod reconcile;
 mod state;
-#[cfg(feature = "proptest")]
-pub mod strategy;
 pub mod text;
-mod undo;
 mod value;
 
 pub use api::doc::Doc;
 pub use api::doc::history::Past;
 pub use api::doc::storage::Loaded;
 pub use api::doc::transaction::OpenTransaction;
+pub use api::edit::moves::calls::MoveError;
 pub use api::edit::{
     CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, TreeMut, Tx,
 };
-pub use api::moves::MoveError;
-pub use api::rebase::Rebase;
-pub use api::reconcile::diff_text;
 #[cfg(feature = "serde")]
-pub use api::reconcile::{ElementMatch, Excerpt, Shape, match_elements, match_elements_by};
+pub use api::plain;
+pub use api::read::container_id::ContainerId;
+pub use api::read::cursor::Cursor;
+pub use api::read::refs::{Ref, Segment};
+pub use api::read::spans::{Attributes, Spans, TextSpan};
+pub use api::read::tree::TreeView;
+pub use api::rebase::Rebase;
 pub use api::schema;
 pub use api::undo::UndoManager;
 pub use api::utf16::patches_to_delta_utf16;
-pub use buffer::{BufferError, Delivery, DeltaBuffer};
-pub use change::{Candidate, Change, Conflict, MarkedRange, Move, Origin, Patch, Rule, TreePatch};
-#[cfg(feature = "serde")]
-pub use convert::{ValueError, ValueErrorKind};
-pub use derived::is_derived_id;
+pub use changes::change::{Candidate, Change, Conflict, MarkedRange, Move, Origin, Patch, Rule, TreePatch};
+pub use changes::observers::subscribers::Subscription;
+pub use changes::patch::PatchError;
+pub use changes::undo::UndoOptions;
+pub use graph::derived::is_derived_id;
 pub use history::HistoryError;
-pub use observers::subscribers::Subscription;
-pub use patch::PatchError;
-pub use read::container_id::ContainerId;
-pub use read::cursor::Cursor;
-pub use read::refs::{Ref, Segment};
-pub use read::spans::{Attributes, Spans, TextSpan};
-pub use read::tree::TreeView;
-pub use rebase::{RebasedChange, RebasedEdit};
+pub use history::rebase::{RebasedChange, RebasedEdit};
+pub use merge::buffer::{BufferError, Delivery, DeltaBuffer};
+pub use reconcile::diff_text;
+#[cfg(feature = "serde")]
+pub use reconcile::{ElementMatch, Excerpt, Shape, match_elements, match_elements_by};
 pub use state::marks::Expand;
-pub use undo::UndoOptions;
+#[cfg(feature = "serde")]
+pub use value::convert::{ValueError, ValueErrorKind};
+#[cfg(feature = "proptest")]
+pub use value::strategy;
 pub use value::{Scalar, Value};
 
 /// The former name of [`Rebase`].

@@ -13,6 +13,7 @@
 //! | `run_index.rs` | finds the runs of a delta's events in which a text was edited |
 //! | `clock_skew.rs` | holds back events whose timestamps are too far in the future |
 
+pub(crate) mod buffer;
 pub(crate) mod causality;
 pub(crate) mod clock_skew;
 pub(crate) mod contradiction;
@@ -25,13 +26,13 @@ use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Span};
 use smallvec::SmallVec;
 
-use crate::damage::Damaged;
-use crate::derived::is_derived_id;
+use crate::changes::observers::Observers;
+use crate::changes::recorder::{Subject, settle_links};
+use crate::compress::damage::Damaged;
 use crate::encoding::delta::{Body, SHALLOW, Source, StateDelta, decode_into, deletes, in_order, is_one_run};
 use crate::encoding::snapshot::{decode_snapshot, is_snapshot};
+use crate::graph::derived::is_derived_id;
 use crate::graph::{Ancestry, GraphError};
-use crate::observers::Observers;
-use crate::recorder::{Subject, settle_links};
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::marks::{MarkChanges, Marks};

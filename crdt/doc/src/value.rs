@@ -1,5 +1,16 @@
 //! Plain data: [`Scalar`], the content of registers and sets, and [`Value`], a document as data.
 
+#[cfg(feature = "arbitrary")]
+pub(crate) mod arbitrary;
+#[cfg(feature = "automerge")]
+pub(crate) mod automerge;
+pub(crate) mod convert;
+#[cfg(feature = "serde")]
+pub(crate) mod hex;
+pub(crate) mod pointer;
+#[cfg(feature = "proptest")]
+pub mod strategy;
+
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +18,7 @@ use std::fmt;
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::tree::NodeId;
 
-use crate::pointer::segments;
+use crate::value::pointer::segments;
 
 /// The fields that identify an element if no key is named. The first that both lists have is taken.
 pub(crate) const ID_FIELDS: [&str; 7] = ["id", "_id", "ID", "Id", "uuid", "guid", "key"];

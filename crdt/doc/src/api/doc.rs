@@ -7,6 +7,8 @@ pub(crate) mod derived;
 mod exchange;
 mod gc;
 pub(crate) mod history;
+pub(crate) mod hosted_collection;
+pub(crate) mod lineage;
 mod read;
 pub(crate) mod storage;
 mod text;
@@ -16,17 +18,17 @@ use crdt_core::ReplicaId;
 use crdt_core::authors::Authors;
 use crdt_core::codec::Reader;
 
-use crate::backup::BackupSlot;
-use crate::change::{Change, Patch};
+use crate::api::doc::hosted_collection::HostedCollection;
+use crate::api::doc::lineage::Lineage;
+use crate::changes::change::{Change, Patch};
+use crate::changes::observers::Observers;
+use crate::changes::observers::subscribers::Subscription;
+use crate::changes::recorder::Recorder;
+use crate::changes::undo::subject::UndoIdentity;
 use crate::graph::{Ancestry, EventGraph};
 use crate::history::History;
-use crate::hosted_collection::HostedCollection;
-use crate::lineage::Lineage;
-use crate::observers::Observers;
-use crate::observers::subscribers::Subscription;
-use crate::recorder::Recorder;
+use crate::history::backup::BackupSlot;
 use crate::state::State;
-use crate::undo::subject::UndoIdentity;
 
 /// One replica of a collaborative document.
 ///

@@ -32,11 +32,10 @@ mod conversion;
 mod derived;
 mod existence;
 mod getters;
-mod guests;
 mod list;
 mod map;
 mod marks;
-mod moves;
+pub(crate) mod moves;
 mod numbered;
 mod reset;
 mod restored;
@@ -53,13 +52,13 @@ use crdt_core::dots::Cx;
 use crdt_core::{Dot, Hlc};
 
 use super::doc::Doc;
-use crate::recorder::{Recorder, Subject};
+use crate::changes::recorder::{Recorder, Subject};
+use crate::changes::undo::inverse::{Inverse, Write};
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
 use crate::state::nodes::{Bounds, NodeIdx, NodeRef, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::undo::inverse::{Inverse, Write};
 use crate::value::Scalar;
 
 pub(crate) use existence::Restored;

@@ -2,12 +2,12 @@
 
 use super::doc::Doc;
 use super::undo::run;
-use crate::change::Origin;
-use crate::rebase::moves::moved_by_others;
-use crate::rebase::{RebasedEdit, unsent_edits};
+use crate::changes::change::Origin;
+use crate::changes::undo::ids::IdMap;
+use crate::history::rebase::moves::moved_by_others;
+use crate::history::rebase::{RebasedEdit, unsent_edits};
 use crate::state::State;
 use crate::state::path::Path;
-use crate::undo::ids::IdMap;
 
 /// A prepared rebase: the target document, and the edits to replay on it. [`Doc::rebase`] returns it.
 #[derive(Clone, Debug)]

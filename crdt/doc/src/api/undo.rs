@@ -10,19 +10,19 @@ use crdt_core::{Dot, Replicated, Span};
 
 use super::doc::Doc;
 use super::edit::{ListMut, Place, Restored, Spot, TreeMut, Tx};
-use crate::change::Origin;
+use crate::changes::change::Origin;
+use crate::changes::undo::field::merges_with_itself;
+use crate::changes::undo::ids::IdMap;
+use crate::changes::undo::inverse::{ElementContent, Existence, Inverse};
+use crate::changes::undo::removed_fields::drop_removed_fields;
+use crate::changes::undo::shared::{Direction, SharedRecords};
+use crate::changes::undo::subject::UndoSubject;
+use crate::changes::undo::{Step, UndoLog, UndoOptions};
 use crate::state::container::Container;
 use crate::state::gc::is_expired;
 use crate::state::generation::Generation;
 use crate::state::path::{ContainerType, Key, Path};
 use crate::text::Text;
-use crate::undo::field::merges_with_itself;
-use crate::undo::ids::IdMap;
-use crate::undo::inverse::{ElementContent, Existence, Inverse};
-use crate::undo::removed_fields::drop_removed_fields;
-use crate::undo::shared::{Direction, SharedRecords};
-use crate::undo::subject::UndoSubject;
-use crate::undo::{Step, UndoLog, UndoOptions};
 use characters::{delete, insert};
 use marks::reformat;
 

@@ -8,7 +8,7 @@ mod quill;
 use std::ops::Range;
 
 use super::edit::TextMut;
-use crate::read::spans::Attributes;
+use crate::api::read::spans::Attributes;
 use crate::state::marks::Expand;
 use crate::text::Text;
 use crate::value::Scalar;

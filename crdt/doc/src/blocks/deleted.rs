@@ -5,7 +5,7 @@ use crdt_core::Dot;
 use super::description::Description;
 use super::format::{INTO, WAS};
 use super::view::{View, string_of};
-use crate::read::cursor::Cursor;
+use crate::api::read::cursor::Cursor;
 use crate::state::marks::{Placed, Rank, winners};
 use crate::text::{self, Side};
 use crate::value::Scalar;

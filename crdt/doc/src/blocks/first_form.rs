@@ -21,7 +21,7 @@ use super::table::{COLUMNS, Column, KEEPS_ROW, ORDER, positions, sorted, spans_o
 use super::tree::{Source, Tree};
 use super::view::View;
 use crate::api::edit::{Priority, TextMut};
-use crate::derived::hash;
+use crate::graph::derived::hash;
 use crate::state::marks::{Placed, Rank};
 use crate::text::Side;
 

@@ -2,7 +2,7 @@
 
 use crdt_core::Dot;
 
-use crate::derived::hash;
+use crate::graph::derived::hash;
 
 /// The character that starts a block without children.
 pub(super) const MARKER: char = '\n';

@@ -21,8 +21,8 @@ use super::format::{ATTRS, CONTENT, ID, MARKS, NODE, TYPE};
 use super::node::{Node, is_long};
 use super::schema::Schema;
 use super::view::string_of;
-use crate::derived::hash;
-use crate::read::spans::Attributes;
+use crate::api::read::spans::Attributes;
+use crate::graph::derived::hash;
 use tokens::Tokens;
 
 const BASE: &str = "$node.base";

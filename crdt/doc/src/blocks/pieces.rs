@@ -8,7 +8,7 @@ use smol_str::SmolStr;
 use super::description::{Description, parse_parents};
 use super::format::{AT, BLOCK, INTO, MARKER, NODE, PARENTS, SLOT, SLOT_CHAR, WAS, split_field_key};
 use super::view::{View, string_of};
-use crate::read::spans::Attributes;
+use crate::api::read::spans::Attributes;
 use crate::text::byte_of_char;
 use crate::value::Scalar;
 

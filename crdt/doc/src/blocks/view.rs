@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::format::{END, NODE};
 use crate::api::doc::Doc;
 use crate::api::edit::TextMut;
-use crate::read::spans::{Attributes, Spans};
+use crate::api::read::spans::{Attributes, Spans};
 use crate::state::marks::{Index, Mark, Placed, Rank};
 use crate::text::{Text, byte_of_char};
 use crate::value::Scalar;

@@ -14,8 +14,8 @@ use crdt_core::{ApplyError, ReplicaId, Span};
 
 use super::indexed::{self, Flags, Indexed};
 use super::sections::{Form, decode_sections, encode_sections};
+use crate::compress::damage::Damaged;
 use crate::compress::{Compressed, is_ratio_allowed};
-use crate::damage::Damaged;
 use crate::state::State;
 
 const MAGIC: &[u8; 4] = b"CRDT";

@@ -15,8 +15,8 @@ use crdt_core::{Delta, Dot, VersionVector};
 
 use super::delta::{StateDelta, decode_dots, encode_dots, find_state};
 use super::history::without_history;
-use crate::damage::Damage;
-use crate::file_block::{BlockReader, BlockWriter};
+use crate::compress::damage::Damage;
+use crate::compress::file_block::{BlockReader, BlockWriter};
 use crate::state::nodes::{File, Origin, Table};
 use crate::state::path::Key;
 

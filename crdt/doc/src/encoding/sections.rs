@@ -22,7 +22,7 @@ use crdt_core::{ApplyError, Dot, ReplicaId, Span, VersionVector};
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
 use crate::compress::Compressed;
-use crate::damage::Damage;
+use crate::compress::damage::Damage;
 use crate::graph::{EventGraph, Horizon, LinearOrder, Parents, StoredGraph};
 use crate::state::State;
 use crate::state::gc::anchors;

@@ -4,7 +4,7 @@ use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Span, VersionVector};
 
 use super::Parents;
-use crate::derived::Purpose;
+use crate::graph::derived::Purpose;
 
 /// The garbage-collected version, and its heads.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]

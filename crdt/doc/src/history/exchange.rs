@@ -10,13 +10,13 @@ use crdt_core::codec::DecodeError;
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
 use super::History;
+use crate::changes::observers::Observers;
 use crate::encoding::delta::Source;
 use crate::encoding::dependencies::dependencies;
 use crate::encoding::history::{Step, Steps, attach, has_history, split};
 use crate::encoding::snapshot::is_snapshot;
 use crate::merge::apply_stored;
 use crate::merge::diff::Diff;
-use crate::observers::Observers;
 use crate::state::State;
 
 /// The size of the largest step that is sent whole to a replica that has a part of it, in bytes.

@@ -5,11 +5,11 @@
 
 use crdt_core::{ReplicaId, Span, VersionVector};
 
-use crate::derived::Purpose;
+use crate::changes::observers::Observers;
 use crate::encoding::history::Step;
+use crate::graph::derived::Purpose;
 use crate::merge::apply_stored;
 use crate::merge::diff::Diff;
-use crate::observers::Observers;
 use crate::state::State;
 
 pub(super) fn is_initial(span: &Span) -> bool {

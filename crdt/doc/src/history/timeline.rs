@@ -15,8 +15,8 @@ use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::{History, HistoryError, Replay};
-use crate::change::Patch;
-use crate::observers::Observers;
+use crate::changes::change::Patch;
+use crate::changes::observers::Observers;
 use crate::state::State;
 
 /// The most timelines that a history keeps. Each holds a copy of the document.

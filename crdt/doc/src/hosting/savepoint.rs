@@ -3,8 +3,8 @@
 use crdt_core::VersionVector;
 
 use crate::api::doc::Doc;
-use crate::observers::checkpoint::Checkpoint;
-use crate::undo::subject::UndoIdentity;
+use crate::changes::observers::checkpoint::Checkpoint;
+use crate::changes::undo::subject::UndoIdentity;
 
 /// The observers and the garbage collection horizon of a document before an edit.
 #[derive(Debug)]

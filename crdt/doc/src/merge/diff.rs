@@ -12,9 +12,9 @@ use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
 use crdt_core::{Delta, Dot, Span, VersionVector};
 
-use crate::derived::{Purpose, is_derived_id};
 use crate::encoding::delta::{StateDelta, encode};
 use crate::encoding::snapshot::encode_snapshot;
+use crate::graph::derived::{Purpose, is_derived_id};
 use crate::state::State;
 use crate::state::path::Path;
 use crate::text::Op;

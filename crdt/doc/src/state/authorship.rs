@@ -4,7 +4,7 @@ use crdt_core::{Dot, ReplicaId};
 
 use super::State;
 use super::path::{Name, Path};
-use crate::derived::Purpose;
+use crate::graph::derived::Purpose;
 
 impl State {
     /// Calls `f` with the event of each value and character at a path and below it.

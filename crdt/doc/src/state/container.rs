@@ -22,7 +22,7 @@ use crdt_core::{Dot, VersionVector};
 use super::generation::Generation;
 use super::list::List;
 use super::marks::Marks;
-use super::moves::Moves;
+use super::nodes::moves::Moves;
 use super::path::ContainerType;
 use super::tree::TreeState;
 use crate::value::{Scalar, Value};

@@ -14,7 +14,7 @@ use crdt_core::{Dot, ReplicaId, Span};
 use super::State;
 use super::generation::Generation;
 use super::path::{ContainerType, Key, Name, Path};
-use crate::derived::{Family, Purpose};
+use crate::graph::derived::{Family, Purpose};
 
 /// One edit of a withdrawal, in the container at a path.
 #[derive(Clone, Debug)]

@@ -37,7 +37,7 @@ pub(crate) struct List {
     /// Maps placeholders to moved elements. Whoever changes a slot, or whether a moved element has content, must
     /// [settle](Self::settle) that element.
     index: MoveIndex,
-    /// The [records](super::moves) from elsewhere that the list shows, each with its placeholder.
+    /// The [records](super::nodes::moves) from elsewhere that the list shows, each with its placeholder.
     guests: SortedSet<(Dot, Dot)>,
     /// The elements that are stored here and shown elsewhere. Like `guests`, it is derived from the document's moves.
     away: SortedSet<Dot>,

@@ -342,7 +342,7 @@ impl Key {
         Key { name: Name::Renewed(Arc::new((key.into(), Generation::FIRST))), ty: ContainerType::Generation }
     }
 
-    /// The key of the [moves](super::moves) in the root.
+    /// The key of the [moves](super::nodes::moves) in the root.
     pub(crate) fn moves() -> Self {
         Key::unnamed(ContainerType::Moves)
     }

@@ -8,8 +8,8 @@ use super::generation::is_deleted;
 use super::marks::Index;
 use super::nodes::{NodeIdx, Slot, View};
 use super::path::{ContainerType, Key, Name, Path};
-use crate::pointer::{point, point_at, segments};
 use crate::text::Text;
+use crate::value::pointer::{point, point_at, segments};
 use crate::value::{Scalar, Value};
 
 /// What a JSON pointer refers to.

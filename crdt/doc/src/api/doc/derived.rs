@@ -1,13 +1,13 @@
-//! Writes events under a [derived id](crate::derived).
+//! Writes events under a [derived id](crate::graph::derived).
 
 use crdt_core::{ApplyError, Delta, Hlc, ReplicaId, Replicated, VersionVector};
 
 use super::Doc;
 use crate::api::edit::Tx;
-use crate::derived::Family;
+use crate::changes::observers::Observers;
+use crate::graph::derived::Family;
 use crate::merge::apply_in_transaction;
 use crate::merge::diff::Diff;
-use crate::observers::Observers;
 use crate::state::State;
 
 /// The events that `edit` makes in an empty document, under the id that they derive. They depend on the last events

@@ -3,8 +3,8 @@
 use crdt_core::VersionVector;
 
 use super::Doc;
+use crate::api::doc::hosted_collection::HostedCollection;
 use crate::api::rebase::Rebase;
-use crate::hosted_collection::HostedCollection;
 
 impl Doc {
     /// Garbage-collects the history up to the version `stable`.

@@ -7,7 +7,7 @@ use std::ops::Deref;
 use crdt_core::{ReplicaId, Replicated, VersionVector};
 
 use super::Doc;
-use crate::change::Patch;
+use crate::changes::change::Patch;
 use crate::history::{History, HistoryError, Replay, completed};
 
 /// A read-only [past version](Doc::at) of a document. To edit it, [fork](Doc::fork) it.

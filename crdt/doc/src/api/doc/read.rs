@@ -9,18 +9,18 @@ use serde::de::DeserializeOwned;
 
 use super::Doc;
 #[cfg(feature = "serde")]
-use crate::api::reconcile::Excerpt;
+use crate::api::read::aliases::hydrate_found;
+use crate::api::read::display::write_outline;
+use crate::api::read::refs::Ref;
+use crate::api::read::tree::TreeView;
 use crate::api::schema::{FieldRef, Schema};
-use crate::change::Conflict;
+use crate::changes::change::Conflict;
 #[cfg(feature = "serde")]
-use crate::convert::ValueError;
-#[cfg(feature = "serde")]
-use crate::read::aliases::hydrate_found;
-use crate::read::display::write_outline;
-use crate::read::refs::Ref;
-use crate::read::tree::TreeView;
+use crate::reconcile::Excerpt;
 use crate::state::path::Path;
 use crate::text::Text;
+#[cfg(feature = "serde")]
+use crate::value::convert::ValueError;
 use crate::value::{Scalar, Value};
 
 impl Doc {
@@ -154,7 +154,9 @@ impl Doc {
     #[cfg(feature = "serde")]
     pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
         let mut pointer = String::new();
-        crate::pointer::keys_of(path).iter().for_each(|key| crate::pointer::point(&mut pointer, key));
+        crate::value::pointer::keys_of(path)
+            .iter()
+            .for_each(|key| crate::value::pointer::point(&mut pointer, key));
         hydrate_found((&self.state, &pointer), self.get(path).as_mut(), path).map(|(value, _)| value)
     }
 

@@ -4,7 +4,7 @@ use crdt_core::codec::DecodeError;
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 
 use super::Doc;
-use crate::damage::Damaged;
+use crate::compress::damage::Damaged;
 use crate::encoding::file::{Decoding, decode_file, encode_indexed, encode_unindexed};
 use crate::encoding::history::{is_file_with_history, seal_with_history, unseal_with_history};
 use crate::encoding::incremental::{encode_increment, read_increment};

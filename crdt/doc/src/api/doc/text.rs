@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use super::Doc;
+use crate::api::read::cursor::Cursor;
+use crate::api::read::spans::{Attributes, Spans, attributes_at};
 use crate::api::utf16::char_within;
-use crate::read::cursor::Cursor;
-use crate::read::spans::{Attributes, Spans, attributes_at};
 use crate::text::Side;
 use crate::value::Value;
 

@@ -10,10 +10,10 @@ use smol_str::SmolStr;
 
 use super::Doc;
 use crate::api::edit::Tx;
-use crate::backup::Backup;
-use crate::change::Origin;
+use crate::changes::change::Origin;
+use crate::changes::undo::inverse::{Inverses, InversesEnd};
+use crate::history::backup::Backup;
 use crate::state::path::Path;
-use crate::undo::inverse::{Inverses, InversesEnd};
 
 /// What is needed to commit or roll back a running transaction.
 #[derive(Debug)]

@@ -4,9 +4,9 @@ use crdt_core::{Dot, Hlc};
 use smol_str::SmolStr;
 
 use super::{Priority, TextMut};
+use crate::changes::undo::inverse::Inverse;
 use crate::state::marks::{Index, Mark};
 use crate::text::Cursor;
-use crate::undo::inverse::Inverse;
 use crate::value::Scalar;
 
 impl TextMut<'_> {

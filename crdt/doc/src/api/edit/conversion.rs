@@ -1,6 +1,6 @@
 //! Lets a text, counter, flag or set continue from the plain value that is shown under its key.
 //!
-//! The value is copied into the container by [derived events](crate::derived), so the copy counts once however many
+//! The value is copied into the container by [derived events](crate::graph::derived), so the copy counts once however many
 //! replicas make it. A text or counter also starts a generation of its key that the plain value determines. Replicas
 //! that have seen different values then write to different generations, and the later value wins as a whole.
 
@@ -8,12 +8,12 @@ use crdt_core::{Dot, Hlc};
 
 use super::derived::{derive_at, version_of};
 use super::{Place, TextMut};
-use crate::derived::{Family, Purpose};
-use crate::recorder::Subject;
+use crate::changes::recorder::Subject;
+use crate::changes::undo::inverse::{Inverse, Inverses};
+use crate::graph::derived::{Family, Purpose};
 use crate::state::generation::Generation;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::text::TextPatch;
-use crate::undo::inverse::{Inverse, Inverses};
 use crate::value::Scalar;
 
 impl<'a> Place<'a> {

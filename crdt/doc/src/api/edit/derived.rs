@@ -1,4 +1,4 @@
-//! Adds [derived events](crate::derived) to a transaction.
+//! Adds [derived events](crate::graph::derived) to a transaction.
 
 #[cfg(feature = "serde")]
 use crdt_core::Hlc;
@@ -6,15 +6,15 @@ use crdt_core::{Delta, Dot, ReplicaId, VersionVector};
 
 use super::{Place, Tx};
 use crate::api::doc::derived::derive;
-use crate::derived::Family;
-use crate::recorder::Subject;
+use crate::changes::recorder::Subject;
+use crate::graph::derived::Family;
 use crate::state::path::Path;
 #[cfg(feature = "serde")]
 use crate::{
-    derived::Purpose,
+    changes::undo::inverse::Existence,
+    graph::derived::Purpose,
     state::generation::Generation,
     state::path::{ContainerType, Key},
-    undo::inverse::Existence,
 };
 
 impl Place<'_> {

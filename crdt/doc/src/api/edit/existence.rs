@@ -11,14 +11,14 @@ use crdt_core::{Dot, Hlc, ReplicaId};
 
 use super::{ListMut, Place, Tx};
 use crate::api::undo::run;
-use crate::recorder::Subject;
+use crate::changes::recorder::Subject;
+use crate::changes::undo::ids::IdMap;
+use crate::changes::undo::inverse::{Existence, Inverse};
 use crate::state::container::Container;
 use crate::state::generation::Generation;
 use crate::state::list::PLACEHOLDER;
 use crate::state::nodes::{Bounds, NodeIdx, Nodes};
 use crate::state::path::{ContainerType, Key, Name};
-use crate::undo::ids::IdMap;
-use crate::undo::inverse::{Existence, Inverse};
 use crate::value::Scalar;
 
 /// What an undo is about to restore under a key.

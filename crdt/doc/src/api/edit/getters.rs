@@ -5,9 +5,9 @@ use crdt_core::tree::NodeId;
 
 use super::{CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, SetMut, TreeMut, Tx};
 use crate::api::doc::Doc;
+use crate::api::read::refs::Ref;
+use crate::api::read::tree::TreeView;
 use crate::api::schema::Schema;
-use crate::read::refs::Ref;
-use crate::read::tree::TreeView;
 use crate::state::container::Container;
 use crate::state::generation::deleted_among;
 use crate::state::path::Name;

@@ -6,11 +6,11 @@ use crdt_core::dots::Cx;
 use crdt_core::{Dot, Hlc, Span};
 
 use super::{Destination, MapMut, Place, TextMut};
-use crate::recorder::Subject;
+use crate::changes::recorder::Subject;
+use crate::changes::undo::inverse::{ElementContent, Existence, Inverse, Write};
 use crate::state::container::Container;
 use crate::state::nodes::{NodeIdx, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name};
-use crate::undo::inverse::{ElementContent, Existence, Inverse, Write};
 use crate::value::Scalar;
 
 /// A run of elements ends at this many values, or bytes of values, because a transfer cannot be divided within one.

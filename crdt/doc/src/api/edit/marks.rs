@@ -9,14 +9,14 @@ use crdt_core::{Dot, Hlc, messages};
 use smol_str::SmolStr;
 
 use super::TextMut;
-use crate::read::spans::{Attributes, attributes_at};
+use crate::api::read::spans::{Attributes, attributes_at};
+use crate::changes::undo::inverse::Inverse;
+use crate::changes::undo::reformat::Reformat;
 use crate::state::container::Container;
 use crate::state::gc::is_expired;
 use crate::state::marks::{Expand, Index, Mark, MarkChanges, MarkEntry, Marks, Placed, Rank, Style};
 use crate::state::path::ContainerType;
 use crate::text::{Cursor, Side};
-use crate::undo::inverse::Inverse;
-use crate::undo::reformat::Reformat;
 use crate::value::{Scalar, Value};
 
 /// Why a value is not a valid Quill delta. The text is unchanged.

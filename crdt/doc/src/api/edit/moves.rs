@@ -1,7 +1,11 @@
-//! What a move of a [record](crate::state::moves) to another list or key writes, and what its deletion does.
+//! What a move of a [record](crate::state::nodes::moves) to another list or key writes, and what its deletion does.
 //!
 //! A move has two steps: the record is *lifted* out of its place, and then put into another one. In between, a
 //! transaction may delete or reuse the old place, and lift other records, which lets it exchange two.
+
+pub(crate) mod calls;
+pub(crate) mod guests;
+pub(crate) mod lifting;
 
 use std::iter::once;
 
@@ -9,13 +13,13 @@ use crdt_core::Hlc;
 use crdt_core::dots::{Cx, DotStore};
 
 use super::{ListMut, Place, Spot};
-use crate::recorder::settle_links;
+use crate::changes::moves::inverse::RecordEdit;
+use crate::changes::recorder::settle_links;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
-use crate::state::moves::{Address, Entry, Liveness, Placement, Witness};
+use crate::state::nodes::moves::{Address, Entry, Liveness, Placement, Witness};
 use crate::state::nodes::{Location, NodeIdx, Nodes, Slot};
 use crate::state::path::{ContainerType, Key, Name};
-use crate::undo::moves::RecordEdit;
 
 /// Where in a list or map a record goes.
 #[derive(Clone, Debug)]

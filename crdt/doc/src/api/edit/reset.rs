@@ -7,10 +7,10 @@ use crdt_core::{Dot, VersionVector};
 
 use super::Place;
 use super::derived::version_of;
-use crate::derived::{Family, Purpose, is_derived_id};
+use crate::changes::undo::ids::IdMap;
+use crate::changes::undo::inverse::Inverse;
+use crate::graph::derived::{Family, Purpose, is_derived_id};
 use crate::state::container::Container;
-use crate::undo::ids::IdMap;
-use crate::undo::inverse::Inverse;
 
 impl Place<'_> {
     /// Subtracts what the counter at this place shows. Replicas that have seen the same additions subtract them once.

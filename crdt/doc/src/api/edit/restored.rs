@@ -2,7 +2,7 @@
 //!
 //! The content first goes back to its old place, where it meets the concurrent edits. Its only author leaves it there.
 //! Anyone else then moves it to a new generation of its key, which hides the old place. That generation and its
-//! [derived events](crate::derived) depend only on the content. Replicas that restore the same content thus go on
+//! [derived events](crate::graph::derived) depend only on the content. Replicas that restore the same content thus go on
 //! editing one container, and otherwise the longer text or the greater count wins.
 
 use crdt_core::{Dot, Span, VersionVector};
@@ -10,13 +10,13 @@ use crdt_core::{Dot, Span, VersionVector};
 use super::derived::{derive_at, version_of};
 use super::{ListMut, Place, Spot, Tx};
 use crate::api::undo::run;
-use crate::derived::{Family, Purpose, hash};
+use crate::changes::undo::field::Field;
+use crate::changes::undo::ids::IdMap;
+use crate::changes::undo::inverse::{ElementContent, Inverse, Inverses};
+use crate::graph::derived::{Family, Purpose, hash};
 use crate::state::generation::Generation;
 use crate::state::nodes::NodeIdx;
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::undo::field::Field;
-use crate::undo::ids::IdMap;
-use crate::undo::inverse::{ElementContent, Inverse, Inverses};
 
 impl Place<'_> {
     /// Restores a field, which belongs at this place.

@@ -7,10 +7,10 @@ use crdt_core::register::LwwRegister;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::Place;
-use crate::recorder::Subject;
+use crate::changes::recorder::Subject;
+use crate::changes::undo::inverse::{Inverse, Write};
 use crate::state::authorship::is_foreign;
 use crate::state::container::Container;
-use crate::undo::inverse::{Inverse, Write};
 use crate::value::Scalar;
 
 impl Place<'_> {

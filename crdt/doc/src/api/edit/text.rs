@@ -5,6 +5,7 @@ use std::ops::{Deref, Range};
 use crdt_core::{Dot, Span};
 
 use super::{Edit, Spot};
+use crate::changes::undo::inverse::Inverse;
 use crate::graph::EventGraph;
 use crate::state::gc::can_reference;
 use crate::state::list::PLACEHOLDER;
@@ -12,7 +13,6 @@ use crate::state::marks::{Insertion, Style};
 use crate::state::nodes::NodeIdx;
 use crate::state::path::Path;
 use crate::text::{Text, TextPatch};
-use crate::undo::inverse::Inverse;
 
 // A text stores a long list compactly only if it recognizes the placeholders.
 const _: () = assert!(matches!(PLACEHOLDER.as_bytes(), [crate::text::PLACEHOLDER]));

@@ -4,11 +4,11 @@ use crdt_core::dots::Cx;
 use crdt_core::tree::{NodeId, Position, Tree};
 
 use super::{MapMut, Place};
-use crate::recorder::Recorder;
+use crate::changes::recorder::Recorder;
+use crate::changes::undo::inverse::Inverse;
 use crate::state::container::Container;
 use crate::state::path::{ContainerType, Key};
 use crate::state::tree::Spot;
-use crate::undo::inverse::Inverse;
 
 /// A tree under edit: nodes that can be moved, each with a map.
 ///

@@ -5,8 +5,8 @@ use std::marker::PhantomData;
 
 use super::{Container, FieldMut, FieldRef, List, Map};
 use crate::api::edit::MapMut;
-use crate::api::moves::MoveError;
-use crate::read::container_id::ContainerId;
+use crate::api::edit::moves::calls::MoveError;
+use crate::api::read::container_id::ContainerId;
 use crate::state::path::Key;
 
 /// A [`ContainerId`] with the type of its container, which can move only to a list or map of that type.

@@ -7,7 +7,7 @@ use crdt_core::tree::{NodeId, Position};
 use super::{Container, Element, Field, FieldMut, FieldRef, Kind, Plain, Register, Schema};
 use crate::api::doc::Doc;
 use crate::api::edit::{ListMut, TreeMut};
-use crate::read::tree::TreeView;
+use crate::api::read::tree::TreeView;
 use crate::state::path::{ContainerType, Key};
 
 /// A list whose elements can move. Each is a struct, a text, a map, a list, or a plain value in a [`Register`].

@@ -7,9 +7,9 @@ use crdt_core::internal::sort::LeanSort;
 
 use super::marks;
 use crate::api::edit::{TextMut, Tx};
+use crate::changes::undo::ids::IdMap;
 use crate::state::marks::Style;
 use crate::state::path::Path;
-use crate::undo::ids::IdMap;
 
 /// Deletes those characters that are still there, adjoining ones together.
 pub(super) fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {

@@ -7,10 +7,10 @@ use crdt_core::Dot;
 use crdt_core::internal::sorted::SortedSet;
 
 use crate::api::edit::{Priority, TextMut};
+use crate::changes::undo::ids::IdMap;
+use crate::changes::undo::reformat::{Boundary, Reformat, Run};
 use crate::state::marks::{Edge, Piece, Placed, Rank, Style, pieces};
 use crate::text::{Cursor, Side};
-use crate::undo::ids::IdMap;
-use crate::undo::reformat::{Boundary, Reformat, Run};
 use crate::value::Scalar;
 
 /// The anchor for the same place in the text as it is now.

@@ -2,12 +2,12 @@
 
 use super::run;
 use crate::api::edit::{Destination, Place, Spot, Tx};
-use crate::state::moves::Liveness;
+use crate::changes::moves::inverse::{RecordEdit, Site};
+use crate::changes::undo::ids::IdMap;
+use crate::changes::undo::inverse::{Inverse, Inverses};
+use crate::state::nodes::moves::Liveness;
 use crate::state::nodes::{Location, NodeIdx, Slot};
 use crate::state::path::{Name, Path};
-use crate::undo::ids::IdMap;
-use crate::undo::inverse::{Inverse, Inverses};
-use crate::undo::moves::{RecordEdit, Site};
 use crate::value::{Scalar, Value};
 
 pub(super) fn edit_record(tx: &mut Tx<'_>, home: &Path, edit: RecordEdit, ids: &mut IdMap) {

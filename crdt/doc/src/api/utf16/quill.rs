@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use super::char_within;
 use crate::api::edit::{RichTextError, TextMut};
-use crate::change::Patch;
-use crate::pointer::point;
+use crate::changes::change::Patch;
 use crate::state::marks::Expand;
 use crate::text::{Text, TextPatch};
+use crate::value::pointer::point;
 use crate::value::{Scalar, Value};
 
 impl TextMut<'_> {

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use crdt_core::internal::sort::LeanSort;
 use serde_json::{Value as Json, json};
 
-use crate::api::reconcile::{Hunk, long_hunks};
 use crate::blocks::format::{CONTENT, MARKS, MAX_PARENTS, OBJECT, TYPE};
 use crate::blocks::order::{Order, between, order_in};
+use crate::matching::diff::Hunk;
+use crate::matching::long_diff::long_hunks;
 
 /// The revision of a deleted token, which wins over any formatting.
 const DELETED: u64 = u32::MAX as u64;

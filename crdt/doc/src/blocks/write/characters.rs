@@ -9,10 +9,10 @@ use serde_json::Value as Json;
 
 use super::scope::Scope;
 use super::wanted::{Kept, Plan, Wanted};
-use crate::api::reconcile::diff_text;
 use crate::blocks::format::ATOM;
 use crate::blocks::node::Node;
 use crate::blocks::view::View;
+use crate::reconcile::diff_text;
 
 /// A row of the scope. It has no characters here if it stays as a whole.
 #[derive(Clone, Default)]

@@ -3,6 +3,7 @@
 use super::{marks, write};
 use crate::api::doc::Doc;
 use crate::api::edit::TextMut;
+use crate::api::read::cursor::Cursor;
 use crate::blocks::deleted::deleted_neighbour;
 use crate::blocks::edit::Edit;
 use crate::blocks::error::{BlocksError, invalid, parse_json};
@@ -10,7 +11,6 @@ use crate::blocks::inline::Content;
 use crate::blocks::outline::Outline;
 use crate::blocks::pieces::Kind;
 use crate::blocks::view::View;
-use crate::read::cursor::Cursor;
 
 impl Outline {
     /// Replaces rows. The outline must be up to date, and needs a refresh afterwards.

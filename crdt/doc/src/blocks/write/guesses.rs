@@ -9,9 +9,9 @@ use serde_json::Value as Json;
 use super::characters::{Characters, wanted_key};
 use super::scope::Scope;
 use super::wanted::{Kept, Plan, Wanted};
-use crate::api::reconcile::{BLOCK_ID_ATTRIBUTES, ElementMatch, Passage, match_passages};
 use crate::blocks::node::Node;
 use crate::blocks::tree::{ROOT, Tree};
+use crate::reconcile::{BLOCK_ID_ATTRIBUTES, ElementMatch, Passage, match_passages};
 
 /// Matches the blocks that can be recognized anywhere, also in another cell.
 pub(super) fn match_distinctive<'a>(

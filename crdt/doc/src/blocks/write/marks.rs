@@ -5,13 +5,13 @@ use std::ops::Range;
 use crdt_core::internal::sorted::SortedMap;
 
 use crate::api::edit::{Priority, TextMut};
+use crate::api::read::spans::Attributes;
 use crate::blocks::anchors::{block_end, exactly, put};
 use crate::blocks::format::{LITERAL, MARKER, NODE, tag_of};
 use crate::blocks::inline::{Content, Run, split_key};
 use crate::blocks::inline_node::{InlineNode, Role};
 use crate::blocks::schema::Schema;
 use crate::blocks::view::{View, string_of};
-use crate::read::spans::Attributes;
 use crate::state::marks::Expand;
 use crate::text::Side;
 use crate::value::Scalar;

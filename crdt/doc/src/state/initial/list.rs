@@ -9,7 +9,7 @@ use crdt_core::internal::sort::LeanSort;
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::{Edit, InitialContent, Withdrawal, family_of_key};
-use crate::derived::{Family, Purpose};
+use crate::graph::derived::{Family, Purpose};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::{ID_FIELDS, Value};
 

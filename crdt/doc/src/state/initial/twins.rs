@@ -8,7 +8,7 @@ use super::list::is_same;
 #[cfg(feature = "serde")]
 use super::{Edit, Withdrawal};
 use super::{InitialContent, family_of_key};
-use crate::derived::{Family, Purpose};
+use crate::graph::derived::{Family, Purpose};
 use crate::state::path::{ContainerType, Key, Name, Path};
 
 /// Two elements of a list that stand for one record.

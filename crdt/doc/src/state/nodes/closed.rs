@@ -13,8 +13,8 @@ use super::events::LoadedNodes;
 use super::node::{Content, NodeIdx};
 use super::saved::Saved;
 use super::table::Table;
-use crate::damage::Damage;
-use crate::file_block::FileBlock;
+use crate::compress::damage::Damage;
+use crate::compress::file_block::FileBlock;
 use crate::state::path::{ContainerType, Key};
 
 /// What all blocks of one file are checked against.

@@ -24,7 +24,7 @@ use super::node::{Content, NodeIdx};
 use super::node_ref::{Bounds, NodeRef};
 use super::saved::{BlockKey, Directory, Saved};
 use super::table::Table;
-use crate::file_block::{BlockReader, BlockWriter};
+use crate::compress::file_block::{BlockReader, BlockWriter};
 use crate::state::container::Container;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::text::{Standalone, Text, small};

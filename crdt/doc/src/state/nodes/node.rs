@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use super::children::Children;
 use super::closed::Closed;
 use super::elements::Elements;
-use crate::file_block::FileBlock;
+use crate::compress::file_block::FileBlock;
 use crate::state::container::Container;
 use crate::state::path::{ContainerType, Key, Name, Types};
 use crate::text::Text;

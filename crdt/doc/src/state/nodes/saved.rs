@@ -10,7 +10,7 @@ use crdt_core::internal::sorted::SortedMap;
 
 use super::children::first_not_before;
 use super::node::NodeIdx;
-use crate::file_block::{BlockReader, BlockWriter, FileBlock};
+use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock};
 use crate::state::path::{Key, Path};
 use crate::text::small;
 

@@ -21,7 +21,7 @@ use super::events::{EventIndex, IndexBuilder};
 use super::node::NodeText;
 use super::saved::{Directory, Saved};
 use crate::compress::Compressed;
-use crate::file_block::{BlockReader, BlockWriter, FileBlock};
+use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock};
 use crate::state::path::{Key, Path};
 use crate::text::{CharacterIds, Standalone, Text};
 

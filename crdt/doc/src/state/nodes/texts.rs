@@ -15,7 +15,7 @@ use super::node::{NodeIdx, NodeText};
 use super::saved::{BlockKey, Saved};
 use super::stored_texts::{Position, StoredText, StoredTexts, TextBlockWriter};
 use super::table::Table;
-use crate::file_block::{BlockWriter, FileBlock};
+use crate::compress::file_block::{BlockWriter, FileBlock};
 use crate::state::path::{Key, Path};
 use crate::text::{Standalone, Text};
 

@@ -2,13 +2,13 @@
 //!
 //! Usually that is a node. In a document from an indexed file, the texts that no edit has named are still stored apart,
 //! and a map that holds only such texts has no node yet. A view hides this difference from readers. It also shows
-//! [moved records](super::links) where they are, and not where they are stored.
+//! [moved records](super::moves::links) where they are, and not where they are stored.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::Nodes;
-use super::guests::{ShownChildren, shows_stored};
+use super::moves::guests::{ShownChildren, shows_stored};
 use super::node::{Content, NodeIdx};
 use super::node_ref::{Bounds, NodeRef};
 use super::stored_texts::{Position, StoredTexts};

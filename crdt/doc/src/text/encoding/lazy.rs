@@ -8,7 +8,7 @@ use crdt_core::{ReplicaId, Span};
 use smallvec::SmallVec;
 
 use crate::compress::Compressed;
-use crate::damage::Damage;
+use crate::compress::damage::Damage;
 use crate::graph::{LinearOrder, StoredGraph};
 
 use super::columns;

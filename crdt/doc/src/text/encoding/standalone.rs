@@ -19,8 +19,8 @@ use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::lazy::{LazyText, TextSource};
 use super::{columns, order};
+use crate::compress::damage::Damage;
 use crate::compress::{Compressed, MIN_LEN};
-use crate::damage::Damage;
 use crate::graph::LinearOrder;
 use crate::text::compact::Compact;
 use crate::text::compact::appended::{Appended, Ids};

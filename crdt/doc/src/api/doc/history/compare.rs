@@ -10,12 +10,12 @@ use crdt_core::Dot;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::tree::NodeId;
 
-use crate::change::{Patch, TreePatch};
-use crate::pointer::point;
-use crate::read::tree::TreeView;
+use crate::api::read::tree::TreeView;
+use crate::changes::change::{Patch, TreePatch};
 use crate::state::State;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::Value;
+use crate::value::pointer::point;
 
 /// The patches that turn the content of `old`, with its marks, into that of `new`.
 pub(super) fn patches(old: &State, new: &State) -> Vec<Patch> {

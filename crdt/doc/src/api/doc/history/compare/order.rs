@@ -4,9 +4,9 @@ use crdt_core::Dot;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::tree::NodeId;
 
-use crate::api::reconcile::longest_ascending;
-use crate::change::TreePatch;
-use crate::read::tree::TreeView;
+use crate::api::read::tree::TreeView;
+use crate::changes::change::TreePatch;
+use crate::matching::diff::longest_ascending;
 
 /// The most items that can stay where they are, each with its index in `old` and in `new`, in order.
 pub(super) fn kept(old: &[Dot], new: &[Dot]) -> Vec<(usize, usize)> {

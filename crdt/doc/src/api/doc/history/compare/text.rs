@@ -6,9 +6,9 @@ use std::ops::Range;
 use crdt_core::internal::sorted::SortedMap;
 
 use super::Place;
-use crate::api::reconcile::diff_text;
-use crate::change::Patch;
-use crate::read::spans::{Attributes, Spans, TextSpan};
+use crate::api::read::spans::{Attributes, Spans, TextSpan};
+use crate::changes::change::Patch;
+use crate::reconcile::diff_text;
 use crate::text::{Extent, Text, TextPatch};
 use crate::value::Scalar;
 

@@ -1,0 +1,136 @@
+//! Finds the moves to other lists and keys that have not taken effect, and the edits in deleted records.
+
+use crdt_core::{Dot, Hlc};
+
+use crate::changes::change::{Candidate, Conflict, Rule};
+use crate::changes::conflicts::ConflictFinder;
+use crate::changes::recorder::Recorder;
+use crate::state::nodes::NodeIdx;
+use crate::state::nodes::moves::{Address, Liveness, Placement};
+use crate::state::path::{ContainerType, Key, Path};
+use crate::value::Scalar;
+
+/// A conflict, and the events that take part in it.
+type Found = (Conflict, Vec<Dot>);
+
+impl ConflictFinder<'_> {
+    pub(crate) fn record_conflicts(&self) -> Vec<Conflict> {
+        let mut records = self.state.nodes().records();
+        // The numbers of nodes differ between replicas.
+        self.state.nodes().sort_by_path(&mut records);
+        records.into_iter().filter_map(|record| Some(self.record_conflict(record)?.0)).collect()
+    }
+
+    /// Adds the conflicts of this kind that a merge created.
+    pub(crate) fn add_new_record_conflicts(&self, recorder: &Recorder, found: &mut Vec<Conflict>) {
+        let nodes = self.state.nodes();
+        let mut records = recorder.resolved_records(nodes);
+        for written in recorder.written() {
+            if let Some(record) =
+                nodes.record_around(written).filter(|record| nodes.is_deleted_record(*record))
+                && records.iter().all(|(other, _)| *other != record)
+            {
+                records.push((record, false));
+            }
+        }
+        for (record, has_moved) in records {
+            if let Some((conflict, events)) = self.record_conflict(record)
+                && (has_moved || events.iter().any(|event| recorder.new_events().contains(*event)))
+            {
+                found.push(conflict);
+            }
+        }
+    }
+
+    fn record_conflict(&self, record: NodeIdx) -> Option<Found> {
+        let nodes = self.state.nodes();
+        let home = nodes.path(record);
+        let (placements, _) = nodes.entry_of(record)?;
+        let moves: Vec<_> = placements.candidates().collect();
+        let Some(path) = self.state.pointer(&home).filter(|_| self.state.shows(&home)) else {
+            return self.deletion_conflict(record, &moves);
+        };
+
+        let slot = nodes.slot_of(record, nodes.location(record)).filter(|_| nodes.is_away(record));
+        let here = slot.map_or(Address(home), |slot| nodes.address_of(record, &slot));
+        let mut events: Vec<Dot> = moves.iter().map(|(event, ..)| *event).collect();
+        let mut losers = Vec::new();
+        for (event, stamp, placement) in moves.iter().filter(|(.., placement)| placement.to != here) {
+            losers.push(self.move_to(&placement.to, *event, Some(*stamp)));
+        }
+        if let Some((event, stamp)) = self.unseen_reordering(record, &events) {
+            losers.push(self.move_to(&Address(nodes.path(record)), event, Some(stamp)));
+            events.push(event);
+        }
+
+        let (latest_event, _, latest) = moves.first().filter(|_| !losers.is_empty())?;
+        let rule = if latest.to == here {
+            Rule::Later
+        } else if nodes.has_yielded_to_cycle(record) {
+            Rule::Circle
+        } else {
+            Rule::RemovalWins
+        };
+        let winner = match moves.iter().find(|(.., placement)| placement.to == here) {
+            Some((event, stamp, _)) => self.move_to(&here, *event, Some(*stamp)),
+            // The record has stayed where the author of the latest move found it.
+            None => self.move_to(&here, *latest_event, None),
+        };
+        Some((Conflict { path, mark: None, item: None, rule, winner, losers }, events))
+    }
+
+    /// A move within the list of a record's home, of which the moves that took it from there did not know.
+    fn unseen_reordering(&self, record: NodeIdx, moves: &[Dot]) -> Option<(Dot, Hlc)> {
+        let nodes = self.state.nodes();
+        let element = nodes.key(record).item_name().filter(|_| nodes.is_away(record))?;
+        let (event, stamp, _) = nodes.get(nodes.parent(record)?).moves()?.moves(element)?.latest()?;
+        let was_seen = self.state.forgotten().contains(event)
+            || moves.iter().any(|later| self.state.graph().saw(*later, event));
+        (!was_seen).then_some((event, stamp))
+    }
+
+    /// The moves and edits of a record that is not shown. They are reported at the root, since it has no place.
+    fn deletion_conflict(&self, record: NodeIdx, moves: &[(Dot, Hlc, &Placement)]) -> Option<Found> {
+        let nodes = self.state.nodes();
+        let home = nodes.path(record);
+        let mut lost = Vec::new();
+        for (event, _, placement) in moves.iter().filter(|(.., placement)| placement.to.0 != home) {
+            lost.push((*event, self.destination(&placement.to)));
+        }
+        // At its home, a record is an ordinary container, whose remains are reported there.
+        if nodes.is_away(record) {
+            lost.append(&mut self.left_at(&home));
+        }
+        lost.retain(|(event, _)| !self.state.forgotten().contains(*event));
+
+        let (_, liveness) = nodes.entry_of(record)?;
+        let deletion = liveness.candidates().find(|(.., liveness)| **liveness == Liveness::Deleted);
+        let deletion = deletion.map(|(event, ..)| event).or_else(|| self.deletion_on(&home));
+        // A record that is in the trash of a tree, or nested too deeply, is hidden by its own move.
+        let cause = deletion.or(moves.first().map(|(event, ..)| *event))?;
+        self.loss(&Path::default(), None, cause, lost)
+    }
+
+    /// The event that has deleted an element or a key on a path, if it has left a tombstone.
+    fn deletion_on(&self, path: &Path) -> Option<Dot> {
+        let mut tombstones = Vec::new();
+        for (list, element) in path.elements_above() {
+            tombstones.push(list.child(Key::item(element, ContainerType::Deleted)));
+        }
+        if let Some((map, name)) = self.state.deleted_on(path) {
+            tombstones.push(map.child(Key::generation_of(name.as_str()?)));
+        }
+        tombstones.iter().find_map(|tombstone| self.last_event(tombstone))
+    }
+
+    fn move_to(&self, slot: &Address, event: Dot, stamp: Option<Hlc>) -> Candidate {
+        Candidate { value: self.destination(slot), author: event.replica, stamp }
+    }
+
+    /// The JSON pointer of the list or key that a move leads to; null if it is gone.
+    fn destination(&self, Address(slot): &Address) -> Scalar {
+        let pointer =
+            slot.parent().and_then(|(above, key)| self.state.pointer_of_slot(&above.into(), &key.name));
+        pointer.map_or(Scalar::Null, Scalar::from)
+    }
+}

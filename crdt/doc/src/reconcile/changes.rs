@@ -1,0 +1,394 @@
+//! Carries the changes that a user has made to a value over to what the document has stored.
+//!
+//! Reading adds defaults, drops unknown keys and resolves aliases, so there are three values: `stored` is in the
+//! document, `before` is what was read from it, and `after` is what the user has made of that. The result is `stored`
+//! with the differences between the other two, and reconciling it writes only those.
+//!
+//! Serde does not tell which fields have a default or an alias. Where that matters, the result is a guess, which
+//! counts only if it reads back as `after`.
+
+use std::collections::BTreeMap;
+
+use super::defaults::{adds_up, as_plain, is_struct};
+use super::map::Entries;
+use super::moved::{Removed, Taken, id_of};
+use crate::matching::elements::{self, Sources};
+use crate::matching::identity::hash_scalar;
+use crate::value::convert::node::{Absent, Intent, ListKind, MapKind, Node};
+use crate::value::{Scalar, Value};
+
+/// The most unknown keys of one map that are considered as aliases.
+const MAX_UNKNOWN_KEYS: usize = 64;
+
+/// The most keys with the same value that are tried as the alias of one field.
+const MAX_ALIASES: usize = 8;
+
+/// Which untouched fields are written in a changed map that lacks them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Defaults {
+    None,
+    /// Those of a new map, except lists with elements, each of which would add a writer to the document.
+    Harmless,
+    /// Those of a new map. The default of a struct can differ from the defaults of its fields.
+    OfNewMaps,
+    /// All, as another variant of an enum may need.
+    All,
+}
+
+/// What is written for a field that the change has made serde skip. If it is absent, it may read as a default that
+/// is not empty.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Skipped {
+    Absent,
+    Empty,
+    Null,
+}
+
+/// Returns the new value, and the stored records that have moved. `has_more` tells whether the document holds more
+/// of a record than its plain data.
+pub(super) fn apply<'s>(
+    stored: Option<&'s Value>,
+    (before, after): (&'s Node, &Node),
+    reads_back: &dyn Fn(&Value) -> bool,
+    has_more: &dyn Fn(&Value) -> bool,
+) -> (Node, Vec<&'s Value>) {
+    let attempt = |defaults, alias, skipped| {
+        let mut first = Attempt::new(defaults, alias, skipped, Removed::default());
+        let node = first.changed(stored, before, after);
+        let removed = Removed::new(if first.has_added { &first.removed } else { &[] }, has_more);
+        if removed.is_empty() {
+            return (node, first);
+        }
+        // A record may be added before its removal is found, so moves need a second pass.
+        let mut second = Attempt::new(defaults, alias, skipped, removed);
+        (second.changed(stored, before, after), second)
+    };
+    for skipped in [Skipped::Absent, Skipped::Empty, Skipped::Null] {
+        let mut skips = false;
+        for defaults in [Defaults::None, Defaults::Harmless, Defaults::OfNewMaps, Defaults::All] {
+            for alias in 0..=MAX_ALIASES {
+                let (node, attempt) = attempt(defaults, alias, skipped);
+                skips |= attempt.skips;
+                if !attempt.omits_defaults && !attempt.uses_aliases && !attempt.skips
+                    || reads_back(&node.to_value())
+                {
+                    return (node, attempt.moved);
+                }
+                if !attempt.uses_aliases {
+                    break;
+                }
+            }
+        }
+        if !skips {
+            break;
+        }
+    }
+    let (node, attempt) = attempt(Defaults::All, MAX_ALIASES, Skipped::Absent);
+    (node, attempt.moved)
+}
+
+impl Skipped {
+    fn in_place_of(self, old: &Node) -> Option<Node> {
+        Some(match (self, old) {
+            (Skipped::Absent, _) => return None,
+            (Skipped::Empty, Node::List(_, kind)) if is_collection(old) => {
+                Node::List(Vec::new(), kind.clone())
+            }
+            (Skipped::Empty, Node::Map(_, absent, kind)) if is_collection(old) => {
+                Node::Map(Entries::new(), absent.clone(), kind.clone())
+            }
+            (Skipped::Empty, Node::Scalar(Scalar::Str(_), kind)) => Node::Scalar("".into(), *kind),
+            _ => Node::plain(Scalar::Null),
+        })
+    }
+}
+
+struct Attempt<'s> {
+    defaults: Defaults,
+    /// Which of its possible aliases a field is stored under. [`MAX_ALIASES`] stands for none.
+    alias: usize,
+    skipped: Skipped,
+    skips: bool,
+    omits_defaults: bool,
+    uses_aliases: bool,
+    has_added: bool,
+    /// The values that this pass has found to be removed.
+    removed: Vec<Taken<'s>>,
+    /// Those that the previous pass has found, which added records may continue.
+    movable: Removed<'s>,
+    /// Those that added records do continue.
+    moved: Vec<&'s Value>,
+}
+
+impl<'s> Attempt<'s> {
+    fn new(defaults: Defaults, alias: usize, skipped: Skipped, movable: Removed<'s>) -> Self {
+        Attempt {
+            defaults,
+            alias,
+            skipped,
+            skips: false,
+            omits_defaults: false,
+            uses_aliases: false,
+            has_added: false,
+            removed: Vec::new(),
+            movable,
+            moved: Vec::new(),
+        }
+    }
+
+    /// A value that the user has added, under a key or to a list. The records in it may have been moved there.
+    fn added(&mut self, after: &Node, key: Option<&str>) -> Node {
+        self.has_added |= after.as_scalar().is_none();
+        if self.movable.is_empty() {
+            return after.clone();
+        }
+        match (self.movable.take_source(after, key), after) {
+            (Some(source), _) => {
+                let mut record = self.changed(Some(source.stored), source.read, after);
+                if let Node::Map(_, Absent::Known(intent), _) = &mut record {
+                    intent.moved = Some(self.moved.len());
+                    self.moved.push(source.stored);
+                }
+                record
+            }
+            (None, Node::List(items, kind)) => {
+                Node::List(items.iter().map(|item| self.added(item, None)).collect(), kind.clone())
+            }
+            (None, Node::Map(entries, absent, kind)) => {
+                let entries = entries.iter().map(|(key, entry)| (key.clone(), self.added(entry, Some(key))));
+                Node::Map(entries.collect(), absent.clone(), kind.clone())
+            }
+            (None, Node::Scalar(..)) => after.clone(),
+        }
+    }
+
+    /// The new value of a key that has had one.
+    fn entry(&mut self, old: Taken<'s>, after: &Node) -> Node {
+        let Some(id) = changed_id(old.read, after) else { return self.merged(old.stored, old.read, after) };
+        self.removed.push(old);
+        match self.added(after, old.key) {
+            // Like another variant, another record replaces the old one, and gets none of its concurrent edits.
+            Node::Map(entries, absent, MapKind::Record) => {
+                Node::Map(entries, absent, MapKind::Tagged(id.into()))
+            }
+            other => other,
+        }
+    }
+
+    fn merged(&mut self, stored: &'s Value, before: &'s Node, after: &Node) -> Node {
+        if !before.equals(after) {
+            return self.changed(Some(stored), before, after);
+        }
+        // `after` knows the types of its containers, which matters if a tuple around it is replaced.
+        if after.to_value() == *stored { after.clone() } else { Node::of_value(stored) }
+    }
+
+    fn changed(&mut self, stored: Option<&'s Value>, before: &'s Node, after: &Node) -> Node {
+        if let Some(aliased) = stored.and_then(|stored| self.aliased_variant(stored, before, after)) {
+            return aliased;
+        }
+        if stored.map_or(after.is_indivisible(), |stored| after.replaces(stored)) {
+            return after.clone();
+        }
+        let merged = match (stored, before, after) {
+            (None, Node::Map(before, ..), Node::Map(after, absent, kind)) => {
+                Some(self.map(None, before, after, absent, kind))
+            }
+            (Some(Value::Map(stored)), Node::Map(before, ..), Node::Map(after, absent, kind)) => {
+                Some(self.map(Some(stored), before, after, absent, kind))
+            }
+            (Some(Value::List(stored)), Node::List(before, _), Node::List(after, kind)) => {
+                self.list(stored, before, after, kind)
+            }
+            _ => None,
+        };
+        merged.unwrap_or_else(|| {
+            if let Some(stored) = stored {
+                self.removed.push(Taken { stored, read: before, key: None });
+            }
+            self.added(after, None)
+        })
+    }
+
+    /// The changed value, if its variant is unchanged and is stored under another name.
+    fn aliased_variant(&mut self, stored: &'s Value, before: &'s Node, after: &Node) -> Option<Node> {
+        let (Value::Map(entries), Node::Map(read, ..), Node::Map(new, absent, kind)) =
+            (stored, before, after)
+        else {
+            return None;
+        };
+        match kind {
+            _ if !after.replaces(stored) => None,
+            MapKind::Variant if entries.len() == 1 && read.keys().eq(new.keys()) => {
+                let ((alias, stored), (read, new)) =
+                    entries.iter().zip(read.values().zip(new.values())).next()?;
+                let content = self.merged(stored, read, new);
+                Some(Node::Map([(alias.clone(), content)].into(), absent.clone(), MapKind::Variant))
+            }
+            MapKind::Tagged(tag) if entries.contains_key(tag) && read.get(tag)?.equals(new.get(tag)?) => {
+                Some(self.map(Some(entries), read, new, absent, kind))
+            }
+            _ => None,
+        }
+    }
+
+    fn map(
+        &mut self,
+        stored: Option<&'s BTreeMap<String, Value>>,
+        before: &'s Entries,
+        after: &Entries,
+        absent: &Absent,
+        kind: &MapKind,
+    ) -> Node {
+        let (is_new, stored) = (stored.is_none(), stored.unwrap_or(const { &BTreeMap::new() }));
+        let unknown: Vec<_> = stored.iter().filter(|(key, _)| !before.contains_key(*key)).collect();
+        let mut entries = Entries::new();
+        if !matches!(absent, Absent::Exact { .. }) {
+            entries.extend(unknown.iter().map(|(key, value)| ((*key).clone(), Node::of_value(value))));
+        }
+        let mut intent = Intent { is_collection: matches!(absent, Absent::Delete), ..Intent::default() };
+        for (key, before) in before {
+            let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
+            let is_skipped = !after.contains_key(key) && absent.skips(key);
+            self.skips |= is_skipped;
+            let blank = is_skipped.then(|| self.skipped.in_place_of(before)).flatten();
+            match (found, after.get(key).or(blank.as_ref())) {
+                (Some((name, stored)), None) => {
+                    self.removed.push(Taken { stored, read: before, key: Some(key) });
+                    entries.remove(name);
+                    if absent.skips(key) && is_collection(before) {
+                        intent.emptied.insert(name.clone());
+                    }
+                }
+                (Some((name, _)), Some(after)) if before.equals(after) && entries.contains_key(name) => {}
+                (Some((name, stored)), Some(after)) => {
+                    entries.insert(
+                        name.clone(),
+                        self.entry(Taken { stored, read: before, key: Some(key) }, after),
+                    );
+                }
+                (None, Some(after)) if !before.equals(after) && adds_up(before) && !is_struct(before) => {
+                    intent.starts.insert(key.clone(), before.clone());
+                    entries.insert(key.clone(), self.added(after, None));
+                }
+                (None, Some(after)) if !before.equals(after) => {
+                    entries.insert(key.clone(), self.changed(None, before, after));
+                }
+                (None, Some(default)) if self.writes_default(default, is_new) => {
+                    entries.insert(key.clone(), as_plain(default));
+                    intent.defaults.insert(key.clone());
+                    intent.starts.extend(adds_up(default).then(|| (key.clone(), default.clone())));
+                }
+                (None, Some(_)) => self.omits_defaults = true,
+                (None, None) => {}
+            }
+        }
+        let added = after.iter().filter(|(key, _)| !before.contains_key(*key));
+        entries.extend(added.map(|(key, after)| (key.clone(), self.added(after, Some(key)))));
+        Node::Map(entries, Absent::Known(Box::new(intent)), kind.clone())
+    }
+
+    /// The entry from which a field may have been read, although the document has nothing under its name.
+    fn under_alias<'a>(
+        &mut self,
+        unknown: &[(&'a String, &'a Value)],
+        before: &Node,
+    ) -> Option<(&'a String, &'a Value)> {
+        let possible =
+            unknown.iter().take(MAX_UNKNOWN_KEYS).filter(|(_, stored)| is_read_from(before, stored));
+        let found = possible.take(MAX_ALIASES).nth(self.alias).copied();
+        self.uses_aliases |= found.is_some();
+        found
+    }
+
+    fn writes_default(&self, default: &Node, is_in_new_map: bool) -> bool {
+        match self.defaults {
+            Defaults::None => false,
+            Defaults::Harmless => is_in_new_map && !has_elements(default),
+            Defaults::OfNewMaps => is_in_new_map,
+            Defaults::All => true,
+        }
+    }
+
+    /// `None` if it is unclear from which stored elements the list was read.
+    fn list(
+        &mut self,
+        stored: &'s [Value],
+        before: &'s [Node],
+        after: &[Node],
+        kind: &ListKind,
+    ) -> Option<Node> {
+        let origins = origins(stored, before, kind)?;
+        let values: Vec<Value> = before.iter().map(Node::to_value).collect();
+        let mut sources: Sources = elements::sources(&values, after, kind);
+        let mut is_gone = vec![true; before.len()];
+        sources.iter().flatten().for_each(|from| is_gone[*from] = false);
+        for from in (0..before.len()).filter(|from| is_gone[*from]) {
+            self.removed.push(Taken { stored: &stored[origins[from]], read: &before[from], key: None });
+        }
+        let mut items = Vec::with_capacity(after.len());
+        for (source, after) in sources.iter_mut().zip(after) {
+            items.push(match *source {
+                Some(from) => self.merged(&stored[origins[from]], &before[from], after),
+                None => self.added(after, None),
+            });
+            *source = source.map(|from| origins[from]);
+        }
+        let is_ordered = matches!(kind, ListKind::Sequence | ListKind::Keyed(_));
+        Some(Node::List(items, if is_ordered { ListKind::Matched(sources) } else { kind.clone() }))
+    }
+}
+
+/// The field whose value shows that `after` is another record than `before`. A blank id has not been assigned yet, and
+/// outside a list, `key` often names a setting.
+fn changed_id(before: &Node, after: &Node) -> Option<&'static str> {
+    let ((field, old), (other, new)) = id_of(before).zip(id_of(after))?;
+    (field == other && field != "key" && old != new && !old.is_blank()).then_some(field)
+}
+
+/// For each element that was read, the index of the stored one. They differ if the type sorts, as a set does.
+pub(super) fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Option<Vec<usize>> {
+    let has_same_len = stored.len() == before.len();
+    if has_same_len && before.iter().zip(stored).all(|(before, stored)| is_read_from(before, stored)) {
+        return Some((0..stored.len()).collect());
+    }
+    // A member of a set that has gained defaults is still the stored one.
+    let kind = if let ListKind::Unordered(None) = kind { &ListKind::Sequence } else { kind };
+    let sources = elements::sources(stored, before, kind);
+    let mut is_free = vec![has_same_len; stored.len()];
+    sources.iter().flatten().for_each(|from| is_free[*from] = false);
+    let mut free = (0..stored.len()).filter(|index| is_free[*index]);
+    sources.into_iter().map(|source| source.or_else(|| free.next())).collect()
+}
+
+/// Whether reading `stored` can have given `read`, with defaults added and unknown keys dropped.
+pub(super) fn is_read_from(read: &Node, stored: &Value) -> bool {
+    match (read, stored) {
+        (Node::Scalar(read, _), Value::Scalar(stored)) => {
+            read == stored || hash_scalar(read) == hash_scalar(stored)
+        }
+        (Node::Map(read, ..), Value::Map(stored)) => {
+            read.iter().all(|(key, read)| stored.get(key).is_none_or(|stored| is_read_from(read, stored)))
+        }
+        (Node::List(_, ListKind::Unordered(_) | ListKind::Set), Value::List(_)) => true,
+        (Node::List(read, _), Value::List(stored)) => {
+            read.len() == stored.len()
+                && read.iter().zip(stored).all(|(read, stored)| is_read_from(read, stored))
+        }
+        _ => read.matches(stored),
+    }
+}
+
+/// Whether any part of the value is a value of the same type, unlike a part of a struct or a tuple.
+fn is_collection(node: &Node) -> bool {
+    !node.is_indivisible()
+        && matches!(node, Node::Scalar(..) | Node::List(..) | Node::Map(_, Absent::Delete, _))
+}
+
+fn has_elements(node: &Node) -> bool {
+    match node {
+        Node::List(items, _) if !node.is_indivisible() => !items.is_empty(),
+        Node::Map(entries, _, MapKind::Record) => entries.values().any(has_elements),
+        _ => false,
+    }
+}

@@ -1,0 +1,116 @@
+//! [`Removed`]: recognizes a record that an update has moved to another list or key, so that it keeps what the
+//! user's type does not know: other keys and variants, the types of its containers, and formatting.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+
+use crdt_core::internal::sorted::SortedMap;
+
+use super::changes::{is_read_from, origins};
+use crate::matching::identity::{hash, hash_scalar};
+use crate::value::convert::node::Node;
+use crate::value::{ID_FIELDS, Scalar, Value};
+
+/// The most records with one value in a field that a new record is compared with.
+const MAX_COMPARED: usize = 16;
+
+/// A value that an update has taken from its place.
+#[derive(Clone, Copy)]
+pub(super) struct Taken<'a> {
+    pub(super) stored: &'a Value,
+    pub(super) read: &'a Node,
+    /// Its key, unless it was an element of a list.
+    pub(super) key: Option<&'a str>,
+}
+
+/// The removed records that hold more than was read from them.
+#[derive(Clone, Default)]
+pub(super) struct Removed<'a> {
+    /// A record is `None` once a new one has continued it.
+    records: Vec<Option<Taken<'a>>>,
+    /// The indices of the records, by the hash of each of their plain fields.
+    by_field: SortedMap<u64, VecDeque<usize>>,
+}
+
+impl<'a> Removed<'a> {
+    pub(super) fn new(values: &[Taken<'a>], has_more: &dyn Fn(&Value) -> bool) -> Self {
+        let mut removed = Removed::default();
+        values.iter().for_each(|taken| _ = removed.add(*taken, has_more));
+        removed
+    }
+
+    /// Adds the records in a value. Returns whether it holds more than was read, at any depth.
+    fn add(&mut self, taken: Taken<'a>, has_more: &dyn Fn(&Value) -> bool) -> bool {
+        let mut has_unknown = false;
+        match (taken.stored, taken.read) {
+            (Value::Map(entries), Node::Map(known, ..)) => {
+                for (key, stored) in entries {
+                    has_unknown |= known
+                        .get(key)
+                        .is_none_or(|read| self.add(Taken { stored, read, key: Some(key) }, has_more));
+                }
+                has_unknown |= has_more(taken.stored);
+                if has_unknown {
+                    for (field, _) in identifying_fields(taken.read) {
+                        self.by_field.entry(field).or_default().push_back(self.records.len());
+                    }
+                    self.records.push(Some(taken));
+                }
+            }
+            (Value::List(elements), Node::List(items, kind)) => {
+                for (from, read) in origins(elements, items, kind).into_iter().flatten().zip(items) {
+                    has_unknown |= self.add(Taken { stored: &elements[from], read, key: None }, has_more);
+                }
+            }
+            // A variant that the type does not know is read as another one.
+            (stored, read) => has_unknown = !is_read_from(read, stored),
+        }
+        has_unknown
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// Takes the record that a new one continues: the one with its id, or else the one that it resembles most.
+    pub(super) fn take_source(&mut self, new: &Node, key: Option<&str>) -> Option<Taken<'a>> {
+        let fields = identifying_fields(new);
+        // Without an id, a record under another key is about something else, such as the role of another user, unless
+        // it has several fields and all are equal.
+        let is_renamed =
+            |old: &Taken<'_>| matches!(new, Node::Map(all, ..) if all.len() > 1) && old.read.equals(new);
+        let fits = |old: &Taken<'_>| {
+            id_of(new).is_some() || old.key.zip(key).is_none_or(|(old, new)| old == new) || is_renamed(old)
+        };
+        let mut shared = SortedMap::<usize, usize>::new();
+        for (field, value) in &fields {
+            let Some(indices) = self.by_field.get_mut(field) else { continue };
+            while indices.front().is_some_and(|index| self.records[*index].is_none()) {
+                indices.pop_front();
+            }
+            // An equal string tells more than an equal number or boolean.
+            let weight = 2 + usize::from(matches!(value, Scalar::Str(string) if !string.is_empty()));
+            let candidates = indices.iter().take(MAX_COMPARED);
+            for index in candidates.filter(|index| self.records[**index].as_ref().is_some_and(fits)) {
+                *shared.entry(*index).or_default() += weight;
+            }
+        }
+        let (index, weight) = shared.into_iter().max_by_key(|(index, weight)| (*weight, Reverse(*index)))?;
+        self.records[index].take_if(|_| weight > fields.len())
+    }
+}
+
+/// The name and value of the field that identifies a record.
+pub(super) fn id_of(record: &Node) -> Option<(&'static str, &Scalar)> {
+    let Node::Map(entries, ..) = record else { return None };
+    ID_FIELDS.iter().find_map(|field| Some((*field, entries.get(*field)?.as_scalar()?)))
+}
+
+/// The id of a record, or else all its plain fields. Each comes with a hash that only records of one type share.
+fn identifying_fields(record: &Node) -> Vec<(u64, &Scalar)> {
+    let Node::Map(entries, ..) = record else { return Vec::new() };
+    let (names, id) = (hash(Vec::from_iter(entries.keys())), id_of(record));
+    let fields = entries.iter().filter(|(name, _)| id.is_none_or(|(id, _)| id == *name));
+    let plain = fields.filter_map(|(name, field)| Some((name, field.as_scalar()?)));
+    plain.map(|(name, value)| (hash((names, name, hash_scalar(value))), value)).collect()
+}

@@ -1,0 +1,335 @@
+//! [`Search`]: finds the movable records that a new value has in another place than the old one.
+//!
+//! It goes through both values as reconciling would, and collects what that would delete and what it would create. A
+//! record that is among both has moved.
+
+use std::ptr;
+
+use crdt_core::internal::sorted::SortedMap;
+
+use super::super::Shape;
+use super::likeness::Likeness;
+use crate::matching::elements::{self, Sources};
+use crate::matching::identity::{Identity, hash};
+use crate::value::Value;
+use crate::value::convert::node::{ListKind, MapKind, Node};
+
+/// How many parts with one fingerprint are compared. It keeps the search fast among many equal values.
+const MAX_CANDIDATES: usize = 16;
+
+/// Parts of the two values are known by their addresses.
+fn address<T>(part: &T) -> usize {
+    ptr::from_ref(part).addr()
+}
+
+/// The moves between two values, which are numbered.
+#[derive(Default)]
+pub(super) struct Found<'a> {
+    /// The keys of each moved record in the old value.
+    sources: Vec<Vec<String>>,
+    /// The number of each move, by the record in the old value and by that in the new one.
+    moves: SortedMap<usize, usize>,
+    /// For each new list that continues an old one, an index into `matchings`.
+    lists: SortedMap<usize, usize>,
+    matchings: Vec<(&'a [Value], Sources)>,
+}
+
+impl<'a> Found<'a> {
+    pub(super) fn sources(&self) -> &[Vec<String>] {
+        &self.sources
+    }
+
+    pub(super) fn move_from(&self, old: &Value) -> Option<usize> {
+        self.moves.get(&address(old)).copied()
+    }
+
+    pub(super) fn move_to(&self, new: &Node) -> Option<usize> {
+        self.moves.get(&address(new)).copied()
+    }
+
+    /// The old elements of a list, and which of them each new one continues.
+    pub(super) fn matching_of(&self, list: &Node) -> Option<(&'a [Value], &Sources)> {
+        let (old, sources) = &self.matchings[*self.lists.get(&address(list))?];
+        Some((old, sources))
+    }
+}
+
+/// A part of the old or the new value.
+struct Part<'a, T> {
+    value: &'a T,
+    keys: Vec<String>,
+    /// Whether its parent is a list or map that stays readable without it, unlike a tuple or a variant.
+    is_loose: bool,
+    is_entry: bool,
+}
+
+impl<'a, T> Part<'a, T> {
+    fn root(value: &'a T) -> Self {
+        Part { value, keys: Vec::new(), is_loose: false, is_entry: false }
+    }
+
+    fn element(&self, index: usize, value: &'a T, is_loose: bool) -> Self {
+        Part { is_entry: false, ..self.entry(&index.to_string(), value, is_loose) }
+    }
+
+    fn entry(&self, key: &str, value: &'a T, is_loose: bool) -> Self {
+        let mut keys = self.keys.clone();
+        keys.push(key.to_owned());
+        Part { value, keys, is_loose, is_entry: true }
+    }
+
+    /// Its key, if it is in a map.
+    fn key(&self) -> Option<&String> {
+        self.keys.last().filter(|_| self.is_entry)
+    }
+
+    fn duplicate(&self) -> Self {
+        Part { keys: self.keys.clone(), ..*self }
+    }
+}
+
+impl Part<'_, Node> {
+    /// The parts in whose place a record could arrive.
+    fn children(&self) -> Vec<Self> {
+        let is_loose = holds_loosely(self.value);
+        match self.value {
+            _ if is_opaque(self.value) => Vec::new(),
+            Node::Scalar(..) => Vec::new(),
+            Node::List(items, _) => {
+                items.iter().enumerate().map(|(index, item)| self.element(index, item, is_loose)).collect()
+            }
+            Node::Map(entries, ..) => {
+                entries.iter().map(|(key, entry)| self.entry(key, entry, is_loose)).collect()
+            }
+        }
+    }
+
+    fn likeness_to(&self, old: &Part<'_, Value>) -> Option<Likeness> {
+        Likeness::of(old.value, self.value, old.key() == self.key())
+    }
+}
+
+pub(super) struct Search<'a> {
+    shape: &'a Shape,
+    identity: Identity<'a>,
+    id_fields: Vec<&'a str>,
+    found: Found<'a>,
+    /// All parts that reconciling would delete, and their indices by fingerprint.
+    gone: Vec<Part<'a, Value>>,
+    by_fingerprint: SortedMap<u64, Vec<usize>>,
+    /// The parts that reconciling would create, and for which no source has been found yet.
+    added: Vec<Part<'a, Node>>,
+    /// The added parts and all inside them, by fingerprint.
+    claims: SortedMap<u64, Vec<Part<'a, Node>>>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn run(old: &'a Value, new: &'a Node, shape: &'a Shape) -> Found<'a> {
+        let mut search = Search {
+            shape,
+            identity: Identity::new(std::slice::from_ref(new)),
+            id_fields: shape.id_fields(),
+            found: Found::default(),
+            gone: Vec::new(),
+            by_fingerprint: SortedMap::new(),
+            added: Vec::new(),
+            claims: SortedMap::new(),
+        };
+        search.compare(Part::root(old), Part::root(new));
+        search.match_records();
+        search.found
+    }
+
+    /// Compares two parts that are in the same place.
+    fn compare(&mut self, old: Part<'a, Value>, new: Part<'a, Node>) {
+        if new.value.matches(old.value) {
+            return;
+        }
+        if new.value.replaces(old.value) || self.is_other_record(&old, &new) {
+            self.add_gone(old);
+            self.added.push(new);
+            return;
+        }
+        let is_loose = holds_loosely(new.value);
+        match (old.value, new.value) {
+            (Value::Map(before), Node::Map(after, absent, _)) => {
+                for (key, value) in before {
+                    match after.get(key) {
+                        Some(node) => {
+                            self.compare(old.entry(key, value, is_loose), new.entry(key, node, is_loose))
+                        }
+                        None if absent.deletes(key) => self.add_gone(old.entry(key, value, is_loose)),
+                        None => {}
+                    }
+                }
+                for (key, node) in after.iter().filter(|(key, _)| !before.contains_key(*key)) {
+                    self.added.push(new.entry(key, node, is_loose));
+                }
+            }
+            (Value::List(before), Node::List(after, kind)) if !is_opaque(new.value) => {
+                let sources = elements::sources(before, after, kind);
+                let mut is_gone = vec![true; before.len()];
+                for (index, node) in after.iter().enumerate() {
+                    let Some(from) = sources[index] else {
+                        self.added.push(new.element(index, node, is_loose));
+                        continue;
+                    };
+                    is_gone[from] = false;
+                    if !node.matches(&before[from]) {
+                        self.compare(
+                            old.element(from, &before[from], is_loose),
+                            new.element(index, node, is_loose),
+                        );
+                    }
+                }
+                for from in (0..before.len()).filter(|from| is_gone[*from]) {
+                    self.add_gone(old.element(from, &before[from], is_loose));
+                }
+                if is_loose {
+                    self.found.lists.insert(address(new.value), self.found.matchings.len());
+                    self.found.matchings.push((before, sources));
+                }
+            }
+            (Value::List(_), Node::List(..)) => {}
+            _ => {
+                self.add_gone(old);
+                self.added.push(new);
+            }
+        }
+    }
+
+    fn is_other_record(&self, old: &Part<'_, Value>, new: &Part<'_, Node>) -> bool {
+        let old_id =
+            self.id_of(old, old.value).filter(|_| old.is_loose && self.shape.is_movable(&old.keys, true));
+        old_id.is_some() && old_id != self.id_of(new, &new.value.to_value())
+    }
+
+    fn id_of<T>(&self, part: &Part<'_, T>, record: &Value) -> Option<u64> {
+        // A map with one record looks like an enum variant around that, so only a precise pattern selects variants.
+        let may_be_variant = !part.is_entry || self.shape.is_movable(&part.keys, false);
+        let entries = record.as_map()?;
+        let mut fields =
+            self.id_fields.iter().filter(|field| may_be_variant || entries.contains_key(**field));
+        fields.find_map(|field| self.identity.id(record, field))
+    }
+
+    /// What a record is recognized by, best first: its id, or else its content and its key, or one of these.
+    fn fingerprints<T>(&self, part: &Part<'_, T>, value: &Value) -> Vec<u64> {
+        let id = self.id_of(part, value);
+        let may_be_container = value.as_scalar().is_none() || value.as_str().is_some();
+        if !part.is_loose || !may_be_container || !self.shape.is_movable(&part.keys, id.is_some()) {
+            return Vec::new();
+        }
+        if let Some(id) = id {
+            return vec![hash(("id", id))];
+        }
+        let content = self.identity.hash(value);
+        let mut fingerprints = vec![hash((content, part.key())), content];
+        fingerprints.extend(part.key().filter(|_| value.as_map().is_some()).map(hash));
+        fingerprints
+    }
+
+    /// Offers a deleted part, and all inside it, as sources. Outer ones come first.
+    fn add_gone(&mut self, part: Part<'a, Value>) {
+        let children: Vec<_> = match part.value {
+            Value::Scalar(_) => Vec::new(),
+            Value::List(items) => {
+                items.iter().enumerate().map(|(index, item)| part.element(index, item, true)).collect()
+            }
+            Value::Map(entries) => entries.iter().map(|(key, entry)| part.entry(key, entry, true)).collect(),
+        };
+        for fingerprint in self.fingerprints(&part, part.value) {
+            self.by_fingerprint.entry(fingerprint).or_default().push(self.gone.len());
+        }
+        self.gone.push(part);
+        for child in children {
+            self.add_gone(child);
+        }
+    }
+
+    /// Finds the sources of the added parts, from the outside in.
+    fn match_records(&mut self) {
+        if self.by_fingerprint.is_empty() {
+            return;
+        }
+        for index in 0..self.added.len() {
+            self.add_claims(&self.added[index].duplicate());
+        }
+        let mut next = 0;
+        while let Some(new) = self.added.get(next).map(Part::duplicate) {
+            next += 1;
+            match self.source_of(&new) {
+                Some(source) => self.add_move(source, new),
+                None => self.added.extend(new.children()),
+            }
+        }
+    }
+
+    fn add_claims(&mut self, part: &Part<'a, Node>) {
+        for fingerprint in self.fingerprints(part, &part.value.to_value()) {
+            self.claims.entry(fingerprint).or_default().push(part.duplicate());
+        }
+        for child in part.children() {
+            self.add_claims(&child);
+        }
+    }
+
+    /// The deleted part that is most like an added one, and that no other added part is more like.
+    fn source_of(&self, new: &Part<'a, Node>) -> Option<usize> {
+        let is_free = |index: &&usize| {
+            let old = &self.gone[**index];
+            old.is_loose && self.found.move_from(old.value).is_none()
+        };
+        for fingerprint in self.fingerprints(new, &new.value.to_value()) {
+            let candidates = self.by_fingerprint.get(&fingerprint).into_iter().flatten();
+            let mut source = None;
+            let mut best = None;
+            for index in candidates.filter(is_free).take(MAX_CANDIDATES) {
+                let old = &self.gone[*index];
+                let likeness = new.likeness_to(old);
+                if likeness > best && likeness >= self.best_claim(fingerprint, old) {
+                    source = Some(*index);
+                    best = likeness;
+                }
+            }
+            if source.is_some() {
+                return source;
+            }
+        }
+        None
+    }
+
+    /// The greatest likeness of a deleted part to an added one that has no source yet.
+    fn best_claim(&self, fingerprint: u64, old: &Part<'a, Value>) -> Option<Likeness> {
+        let claims = self.claims.get(&fingerprint)?.iter().take(MAX_CANDIDATES);
+        let open = claims.filter(|new| self.found.move_to(new.value).is_none());
+        open.filter_map(|new| new.likeness_to(old)).max()
+    }
+
+    fn add_move(&mut self, source: usize, new: Part<'a, Node>) {
+        let old = self.gone[source].duplicate();
+        let number = self.found.sources.len();
+        self.found.sources.push(old.keys.clone());
+        self.found.moves.insert(address(old.value), number);
+        self.found.moves.insert(address(new.value), number);
+
+        // The content of the record goes with it. The comparison offers again what the record has lost.
+        for inner in self.gone[source..].iter_mut().take_while(|inner| inner.keys.starts_with(&old.keys)) {
+            inner.is_loose = false;
+        }
+        self.compare(old, new);
+    }
+}
+
+/// Whether a value is stored as a whole or in another order, so that nothing can move into it.
+fn is_opaque(node: &Node) -> bool {
+    matches!(
+        node,
+        Node::List(_, ListKind::Unordered(_) | ListKind::Set | ListKind::Atomic)
+            | Node::Map(_, _, MapKind::Atomic)
+    )
+}
+
+fn holds_loosely(node: &Node) -> bool {
+    !matches!(node, Node::List(_, ListKind::Tuple) | Node::Map(_, _, MapKind::Variant))
+}

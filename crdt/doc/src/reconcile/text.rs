@@ -1,0 +1,142 @@
+//! [`TextMut::set`]: changes a text to a given string by a diff.
+//!
+//! The diff compares words first. A diff of characters alone would keep stray letters of a rewritten sentence,
+//! and concurrent edits would then land in the middle of the new words.
+
+use std::ops::Range;
+
+use crdt_core::internal::sorted::SortedMap;
+
+use crate::api::edit::TextMut;
+use crate::matching::diff::{Hunk, hunks, longest_ascending};
+use crate::matching::long_diff::long_hunks;
+
+/// The longest run of letters that counts as one word. A longer run is compared character by character.
+const MAX_WORD: usize = 32;
+
+/// The most characters, old and new together, in a run of changed words that is compared again by character.
+const MAX_REFINED: usize = 1_000;
+
+impl TextMut<'_> {
+    /// Changes the text to `new` by inserting and deleting only where the two differ. The characters that stay
+    /// keep their marks and cursors, and concurrent edits among them merge as usual. An equal string writes
+    /// nothing. A long passage that has little in common with the old one replaces it as a whole.
+    ///
+    /// The call reads the whole text. If an editor tells you what has changed, [`replace`](Self::replace) is
+    /// faster and exact.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut alice = Doc::new(ReplicaId::from_u128(1));
+    /// alice.transact(0, |tx| tx.text("note").set("Bring a tent."));
+    /// let mut bob = alice.fork(ReplicaId::from_u128(2));
+    /// alice.transact(1, |tx| tx.text("note").set("Please bring a tent!"));
+    /// bob.transact(1, |tx| tx.text("note").set("Bring a large tent."));
+    /// alice.apply(&bob.delta_since(alice.version()))?;
+    /// assert_eq!(alice.get("/note"), Some("Please bring a large tent!".into()));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn set(&mut self, new: &str) {
+        for (range, inserted) in diff_text(&self.to_string(), new) {
+            self.replace(range, &inserted);
+        }
+    }
+}
+
+/// The edits by which [`TextMut::set`] turns `old` into `new`: ranges of characters, each with its replacement.
+/// Apply them in order, because each range is a position in the text after the earlier edits.
+///
+/// ```
+/// let edits = crdt::doc::diff_text("a red tent", "one red tent!");
+/// assert_eq!(edits, [(0..1, "one".to_owned()), (12..12, "!".to_owned())]);
+/// ```
+pub fn diff_text(old: &str, new: &str) -> Vec<(Range<usize>, String)> {
+    if old == new {
+        return Vec::new();
+    }
+    let (old, new): (Vec<char>, Vec<char>) = (old.chars().collect(), new.chars().collect());
+    let edit = |hunk: Hunk| (hunk.new.start..hunk.new.start + hunk.old.len(), new[hunk.new].iter().collect());
+    changed_words(&old, &new).iter().flat_map(|words| changed_chars(&old, &new, words)).map(edit).collect()
+}
+
+/// Like [`diff_text`], but first keeps the lines that occur once in each text. A diff of words alone may keep the start
+/// of a deleted line for the next one, and move concurrent typing to another line.
+pub fn diff_lines(old: &str, new: &str) -> Vec<(Range<usize>, String)> {
+    let lines: [Vec<&str>; 2] = [old, new].map(|text| text.split_inclusive('\n').collect());
+    let mut places: SortedMap<&str, [Vec<usize>; 2]> = SortedMap::new();
+    for (side, lines) in lines.iter().enumerate() {
+        for (index, line) in lines.iter().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
+            places.entry(line).or_default()[side].push(index);
+        }
+    }
+    let mut unique = Vec::new();
+    for (to, line) in lines[1].iter().enumerate() {
+        if let Some([[from], [_]]) = places.get(line).map(|places| places.each_ref().map(Vec::as_slice)) {
+            unique.push((*from, to));
+        }
+    }
+    let sources: Vec<usize> = unique.iter().map(|(from, _)| *from).collect();
+    let kept = longest_ascending(&sources).into_iter().map(|index| unique[index]);
+
+    let (mut edits, mut next, mut offset) = (Vec::new(), (0, 0), 0);
+    for (from, to) in kept.chain([(lines[0].len(), lines[1].len())]) {
+        let (before, after) = (lines[0][next.0..from].concat(), lines[1][next.1..to].concat());
+        for (range, inserted) in diff_text(&before, &after) {
+            edits.push((offset + range.start..offset + range.end, inserted));
+        }
+        offset += after.chars().count() + lines[1].get(to).map_or(0, |line| line.chars().count());
+        next = (from + 1, to + 1);
+    }
+    edits
+}
+
+/// The ranges of characters whose words differ.
+fn changed_words(old: &[char], new: &[char]) -> Vec<Hunk> {
+    let middle = Hunk::whole(old, new).trimmed(old, new);
+    if middle.old.is_empty() || middle.new.is_empty() {
+        return vec![middle];
+    }
+    let mut numbers = SortedMap::new();
+    let (old_words, old_starts) = words(old, middle.old, &mut numbers);
+    let (new_words, new_starts) = words(new, middle.new, &mut numbers);
+    let in_chars = |hunk: Hunk| Hunk {
+        old: old_starts[hunk.old.start]..old_starts[hunk.old.end],
+        new: new_starts[hunk.new.start]..new_starts[hunk.new.end],
+    };
+    long_hunks(&old_words, &new_words).into_iter().map(in_chars).collect()
+}
+
+/// Splits a range into words and single other characters. Returns a number for each, which is the same for
+/// equal words, and the position of each followed by the end of the range.
+fn words<'a>(
+    text: &'a [char],
+    range: Range<usize>,
+    numbers: &mut SortedMap<&'a [char], u64>,
+) -> (Vec<u64>, Vec<usize>) {
+    let (mut words, mut starts) = (Vec::new(), vec![range.start]);
+    let mut end = range.start;
+    for run in text[range].chunk_by(|a, b| a.is_alphanumeric() && b.is_alphanumeric()) {
+        for word in run.chunks(if run.len() > MAX_WORD { 1 } else { MAX_WORD }) {
+            let next = numbers.len() as u64;
+            words.push(*numbers.entry(word).or_insert(next));
+            end += word.len();
+            starts.push(end);
+        }
+    }
+    (words, starts)
+}
+
+/// Narrows changed words down to the changed characters if at least half of them stay, as in a correction.
+fn changed_chars(old: &[char], new: &[char], words: &Hunk) -> Vec<Hunk> {
+    let middle = words.trimmed(old, new);
+    let total = words.old.len() + words.new.len();
+    if middle.old.is_empty() || middle.new.is_empty() || total > MAX_REFINED {
+        return vec![middle];
+    }
+    let numbers = |chars: &[char]| chars.iter().map(|c| u64::from(*c)).collect::<Vec<_>>();
+    let fine = hunks(&numbers(&old[middle.old.clone()]), &numbers(&new[middle.new.clone()]));
+    if 2 * fine.iter().map(|hunk| hunk.old.len() + hunk.new.len()).sum::<usize>() > total {
+        return vec![middle];
+    }
+    fine.into_iter().map(|hunk| hunk.within(&middle)).collect()
+}

@@ -1,0 +1,171 @@
+//! [`MapMut::update`]: reads a value, lets the user change it, and writes back only those changes.
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::carried::{Carried, Containers};
+use super::{Excerpt, Shape, changes, relocation, write};
+use crate::api::edit::MapMut;
+use crate::changes::undo::inverse::Inverses;
+use crate::value::Value;
+use crate::value::convert::ValueError;
+use crate::value::convert::node::Node;
+use crate::value::convert::serialize::to_node;
+use crate::value::pointer::keys_of;
+
+impl MapMut<'_> {
+    /// Reads the value at a path, calls `change` with it, and writes what `change` has changed. Returns the result
+    /// of `change`. The path is as for [`put_value`](Self::put_value), and the edits are those of
+    /// [`reconcile`](Self::reconcile).
+    ///
+    /// Whatever `change` leaves alone stays as the document has it. That includes the defaults of fields that the
+    /// document lacks, keys that the type does not know, and fields that are stored under an alias. If a change
+    /// inside a defaulted struct needs the other fields to be readable, they are written so that they lose against
+    /// concurrent writes.
+    ///
+    /// If there is no value at the path, `change` gets `None`, an empty collection, or a struct of defaults.
+    ///
+    /// # Errors
+    /// Those of [`hydrate`](Self::hydrate) and [`reconcile`](Self::reconcile). Nothing is written then. The changes
+    /// are written whatever `change` returns, even if that is an error.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// #[derive(serde::Serialize, serde::Deserialize, Default)]
+    /// #[serde(default)]
+    /// struct Settings {
+    ///     theme: String,
+    ///     zoom: u32,
+    /// }
+    /// let (mut laptop, mut phone) = (Doc::new(ReplicaId::from_u128(1)), Doc::new(ReplicaId::from_u128(2)));
+    /// laptop.transact(1, |tx| tx.update("/settings", |it: &mut Settings| it.theme = "dark".into()))?;
+    /// phone.transact(2, |tx| tx.update("/settings", |it: &mut Settings| it.zoom = 2))?;
+    /// laptop.merge(&phone)?;
+    /// assert_eq!(laptop.to_string(), r#"{"settings":{"theme":"dark","zoom":2}}"#);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn update<T: Serialize + DeserializeOwned, R>(
+        &mut self,
+        path: &str,
+        change: impl FnOnce(&mut T) -> R,
+    ) -> Result<R, ValueError> {
+        self.update_with(path, &Shape::new(), change)
+    }
+
+    /// Like [`update`](Self::update), with a [`Shape`] that names texts, counters, flags, sets and the keys of
+    /// lists.
+    ///
+    /// # Errors
+    /// Those of [`hydrate`](Self::hydrate) and [`reconcile_with`](Self::reconcile_with). Nothing is written then.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, doc::Shape};
+    /// # use std::collections::BTreeMap;
+    /// let shape = Shape::new().counter("/*");
+    /// let vote = |votes: &mut BTreeMap<String, i64>| *votes.entry("tea".into()).or_default() += 1;
+    /// let (mut alice, mut bob) = (Doc::new(ReplicaId::from_u128(1)), Doc::new(ReplicaId::from_u128(2)));
+    /// alice.transact(1, |tx| tx.update_with("/votes", &shape, vote))?;
+    /// bob.transact(2, |tx| tx.update_with("/votes", &shape, vote))?;
+    /// alice.merge(&bob)?;
+    /// assert_eq!(alice.get("/votes/tea"), Some(2.into()));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn update_with<T: Serialize + DeserializeOwned, R>(
+        &mut self,
+        path: &str,
+        shape: &Shape,
+        change: impl FnOnce(&mut T) -> R,
+    ) -> Result<R, ValueError> {
+        let mut stored = self.find(path);
+        self.0.state().check()?;
+        let (mut value, reads_alias): (T, _) =
+            self.hydrate_found(stored.as_mut(), path).or_else(|error| {
+                let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
+                empty
+                    .iter()
+                    .filter(|_| stored.is_none())
+                    .find_map(|empty| empty.hydrate().ok())
+                    .map(|empty| (empty, false))
+                    .ok_or(error)
+            })?;
+        let before = to_node(&value);
+        let result = change(&mut value);
+        let update = Update { path, shape, stored, reads_alias, read: reread::<T> };
+        update.write(self, before, to_node(&value)).map(|()| result)
+    }
+}
+
+fn reread<T: Serialize + DeserializeOwned>(value: &Value) -> Result<Node, ValueError> {
+    to_node(&value.hydrate::<T>()?)
+}
+
+/// The part of an update that does not depend on the type of the value.
+struct Update<'a> {
+    path: &'a str,
+    shape: &'a Shape,
+    stored: Option<Value>,
+    /// Whether `stored` lacks the name of a field, because the document has a better value under its alias.
+    reads_alias: bool,
+    /// Reads a value into the user's type, and serializes that again.
+    read: fn(&Value) -> Result<Node, ValueError>,
+}
+
+impl Update<'_> {
+    fn write(
+        self,
+        map: &mut MapMut<'_>,
+        before: Result<Node, ValueError>,
+        after: Result<Node, ValueError>,
+    ) -> Result<(), ValueError> {
+        let keys = keys_of(self.path);
+        let changed = self.changed(map, &keys, before, after).map_err(|error| error.under_all(&keys))?;
+        let Some((node, mut carried)) = changed else { return Ok(()) };
+        // An undo must not bring such a name back, because it would then count as an edit and hide the alias.
+        if let Some(stored) = self.stored.as_ref().filter(|_| self.reads_alias) {
+            let earlier = map.0.swap_inverses(Inverses::default());
+            let result = write::reconcile_node(map, &keys, Node::of_value(stored), &Shape::new());
+            earlier.into_iter().for_each(|earlier| _ = map.0.swap_inverses(earlier));
+            result?;
+        }
+        let moved = relocation::reconcile(map, &keys, (self.stored.as_ref(), node), self.shape)?;
+        // A record that has really moved still has its containers.
+        let has_moved = |keys: &[String]| (0..keys.len()).any(|len| moved.contains(&keys[..len]));
+        carried.retain(|field| !has_moved(field.keys()));
+        carried.into_iter().try_for_each(|field| field.write(map, self.shape))
+    }
+
+    /// The stored value with the user's changes, if there are any, and the fields that moved records take along.
+    fn changed(
+        &self,
+        map: &MapMut<'_>,
+        keys: &[String],
+        before: Result<Node, ValueError>,
+        after: Result<Node, ValueError>,
+    ) -> Result<Option<(Node, Vec<Carried>)>, ValueError> {
+        let (mut before, mut after) = (before?, after?);
+        let apply_shape = |node: &mut Node| self.shape.apply_at(node, &|| map.keys_to(self.path));
+        apply_shape(&mut after)?;
+        // The change may be what makes the value fit its shape.
+        _ = apply_shape(&mut before);
+        let reads_back = |value: &Value| {
+            (self.read)(value).is_ok_and(|mut read| apply_shape(&mut read).is_ok() && read.equals(&after))
+        };
+        if before.equals(&after) {
+            return Ok(None);
+        }
+        let containers = LazyCell::new(|| {
+            let both = self.stored.as_ref().zip(Excerpt::below(map.0.state(), map.0.path().clone(), keys));
+            both.map_or_else(Containers::default, |(stored, excerpt)| Containers::of(stored, &excerpt.0))
+        });
+        let has_more = |record: &Value| containers.has(record);
+        let (node, moved) = changes::apply(self.stored.as_ref(), (&before, &after), &reads_back, &has_more);
+        let mut carried = Vec::new();
+        if !moved.is_empty() {
+            Carried::find(&node, &mut keys.to_vec(), (&moved, &containers), &mut carried);
+        }
+        Ok(Some((node, carried)))
+    }
+}
