@@ -16,24 +16,24 @@ const BARS: [(&str, u64); 5] = [
 ];
 
 /// The bar of a row that adds up over runs: one whose cases come from seeds.
-pub(crate) fn bar(what: &str) -> Option<u64> {
+pub fn bar(what: &str) -> Option<u64> {
     BARS.iter().find(|(name, _)| *name == what).map(|(_, bar)| *bar)
 }
 
 /// A line of the table.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Row {
-    pub(crate) what: String,
-    pub(crate) of: String,
+pub struct Row {
+    pub what: String,
+    pub of: String,
     /// What was explored to the end, if anything.
-    pub(crate) whole: String,
-    pub(crate) count: u64,
-    pub(crate) took: Duration,
-    pub(crate) failures: Vec<String>,
+    pub whole: String,
+    pub count: u64,
+    pub took: Duration,
+    pub failures: Vec<String>,
 }
 
 impl Row {
-    pub(crate) fn line(&self) -> String {
+    pub fn line(&self) -> String {
         let Row { what, of, whole, count, .. } = self;
         let of = if whole.is_empty() { of.clone() } else { format!("{of}; to the end: {whole}") };
         let share = bar(what).map_or(String::new(), |bar| format!("{} %", count * 100 / bar));
@@ -65,11 +65,11 @@ impl Row {
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Record(Vec<Row>);
+pub struct Record(Vec<Row>);
 
 impl Record {
     /// The record in a folder; an empty one if there is none.
-    pub(crate) fn read(dir: &Path) -> Result<Record, String> {
+    pub fn read(dir: &Path) -> Result<Record, String> {
         let path = dir.join("score.json");
         let text = match std::fs::read_to_string(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Record::default()),
@@ -80,7 +80,7 @@ impl Record {
         rows.map(Record).ok_or_else(|| format!("{} is not a record of this program", path.display()))
     }
 
-    pub(crate) fn write(&self, dir: &Path) -> Result<(), String> {
+    pub fn write(&self, dir: &Path) -> Result<(), String> {
         let rows: Vec<String> = self.0.iter().map(|row| format!("  {}", row.to_json())).collect();
         // Under another name first: hours of work are not to be lost to an interrupt.
         let write = |name: &str, text: String| {
@@ -94,13 +94,13 @@ impl Record {
     }
 
     /// How many cases of a row have passed. One that failed starts again, so that the same case comes again.
-    pub(crate) fn passed(&self, what: &str, of: &str) -> u64 {
+    pub fn passed(&self, what: &str, of: &str) -> u64 {
         let row = self.0.iter().find(|row| row.what == what && row.of == of);
         row.filter(|row| row.failures.is_empty()).map_or(0, |row| row.count)
     }
 
     /// Adds a run. Cases from seeds add up. A search always starts at the same place, so only the longest counts.
-    pub(crate) fn add(&mut self, new: Row) {
+    pub fn add(&mut self, new: Row) {
         let Some(old) = self.0.iter_mut().find(|old| old.what == new.what && old.of == new.of) else {
             let behind =
                 self.0.iter().rposition(|old| old.what == new.what).map_or(self.0.len(), |at| at + 1);
@@ -113,11 +113,11 @@ impl Record {
         }
     }
 
-    pub(crate) fn has_failed(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         self.0.iter().any(|row| !row.failures.is_empty())
     }
 
-    pub(crate) fn table(&self) -> String {
+    pub fn table(&self) -> String {
         let mut out = "| what | of | tried | of the bar | seconds | each second | failed |\n".to_owned();
         out.push_str("|---|---|---:|---:|---:|---:|---:|\n");
         out.extend(self.0.iter().map(Row::line));

@@ -1,41 +1,20 @@
 //! Whole daemons in simulated time: the real driver, WebSocket, HTTP and store, on simulated networks, disks and clocks.
 
-#[path = "../given.rs"]
-mod given;
-#[path = "../sim/ledger.rs"]
-mod ledger;
-#[path = "../sim/node.rs"]
-mod node;
-#[path = "../sim/scenario.rs"]
-mod scenario;
-
 use std::collections::BTreeMap;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use given::given;
-use scenario::Outcome;
+use clap::Parser;
 use serde_json::{Value, json};
+use verify::sim::{self, Outcome};
 
 /// As in the daemon itself; the system's allocator takes a third of a run.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const HELP: &str = "\
-Runs clusters of real daemons in simulated time, under faults, and looks whether anything acknowledged was lost.
-
-Usage: daemon-sim [OPTIONS]
-
-  --seeds N       so many clusters                                     [100]
-  --seed S        the first seed   [1]
-  --for TIME      no new cluster after so many seconds
-  --twice         run each seed twice; both must be the same to the last message
-  --story         print what happens in each
-  --json          the result as JSON
-  --help          this
-
+const DETAILS: &str = "\
 A cluster is 3 to 5 daemons in a random connected graph. Each writes to three documents for 20 simulated seconds and waits
 until its edits are called durable. Meanwhile links are partitioned, let through in one direction only, or held; programs
 are killed; machines lose power in the middle of a write, with any part of what was not synced kept, or torn between
@@ -43,44 +22,33 @@ sectors; disks fail; clocks show anything. Then all faults end. What was called 
 that nobody wrote may be there, every store must open, and all must agree within a bound.
 Each cluster is a process of its own, so that a seed is the same run each time: the order in which tokio drops the tasks of a
 program that is killed follows from a count of all tasks of the process.
-Exit code: 0 so it is, 1 not (the seed is printed), 2 wrong usage.
-";
+Exit code: 0 so it is, 1 not (the seed is printed), 2 wrong usage.";
 
-/// What a process is called with that is to run one seed.
-const ONE: &str = "--one";
-
+/// Runs clusters of real daemons in simulated time, under faults, and looks whether anything acknowledged was lost.
+#[derive(Parser)]
+#[command(after_help = DETAILS)]
 struct Options {
+    /// Number of clusters
+    #[arg(long, value_name = "N", default_value_t = 100)]
     seeds: u64,
+    /// The first seed
+    #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Start no cluster after this time
+    #[arg(long = "for", value_name = "SECONDS", value_parser = verify::seconds)]
     time: Option<Duration>,
+    /// Run each seed twice; both runs must be the same to the last message
+    #[arg(long)]
     twice: bool,
+    /// Print what happens in each cluster
+    #[arg(long)]
     story: bool,
+    /// Print the result as JSON
+    #[arg(long)]
     json: bool,
+    /// Run one seed in this process; the program calls itself with this
+    #[arg(long, hide = true)]
     one: bool,
-}
-
-fn options() -> Result<Option<Options>, String> {
-    let mut options =
-        Options { seeds: 100, seed: 1, time: None, twice: false, story: false, json: false, one: false };
-    let mut args = std::env::args().skip(1);
-    while let Some(arg) = args.next() {
-        let mut number = || {
-            let value = args.next().ok_or_else(|| format!("{arg} wants a number"))?;
-            value.parse::<u64>().map_err(|_| format!("{arg} wants a number, not {value}"))
-        };
-        match arg.as_str() {
-            "--help" | "-h" => return Ok(None),
-            "--twice" => options.twice = true,
-            "--story" => options.story = true,
-            "--json" => options.json = true,
-            ONE => options.one = true,
-            "--seeds" => options.seeds = number()?,
-            "--seed" => options.seed = number()?,
-            "--for" => options.time = Some(Duration::from_secs(number()?)),
-            _ => return Err(format!("{arg} is unknown; see --help")),
-        }
-    }
-    Ok(Some(options))
 }
 
 #[derive(Default)]
@@ -109,7 +77,7 @@ impl Sum {
 /// Runs one cluster in a process of its own.
 fn run(seed: u64, story: bool) -> Result<Outcome, String> {
     let mut one = Command::new(std::env::current_exe().map_err(|error| error.to_string())?);
-    one.args(["--seed", &seed.to_string(), ONE]).args(story.then_some("--story"));
+    one.args(["--seed", &seed.to_string(), "--one"]).args(story.then_some("--story"));
     let said = one.stderr(Stdio::inherit()).output().map_err(|error| error.to_string())?.stdout;
     let said = String::from_utf8_lossy(&said);
     let (told, outcome) = said.trim_end().rsplit_once('\n').unwrap_or(("", &said));
@@ -146,12 +114,9 @@ fn parse(line: &str) -> Option<Outcome> {
 }
 
 fn main() -> ExitCode {
-    let options = match given(options(), HELP) {
-        Ok(options) => options,
-        Err(end) => return end,
-    };
+    let options = Options::parse();
     if options.one {
-        println!("{}", line(&scenario::run(options.seed, options.story)));
+        println!("{}", line(&sim::run(options.seed, options.story)));
         return ExitCode::SUCCESS;
     }
     let started = Instant::now();

@@ -3,44 +3,20 @@
 //!
 //! The states are those of the real [`Node`](crdt::sync::Node), not of a description of it.
 
-#[path = "../given.rs"]
-mod given;
-#[path = "../model/graphs.rs"]
-mod graphs;
-#[path = "../model/network.rs"]
-mod network;
-#[path = "../model/peers.rs"]
-mod peers;
-#[path = "../../../crdt/tests/sync/toy.rs"]
-#[allow(dead_code)] // The tests of the crate use more of it.
-mod toy;
-
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use clap::Parser;
 use crdt::sync::InjectedBug;
-use given::given;
-use graphs::{Graph, graphs};
-use network::{AGREE, Network, RECOVER, SAFE, Scope};
 use stateright::{Checker, HasDiscoveries, Model};
+use verify::model::{AGREE, Graph, Network, RECOVER, SAFE, Scope, graphs};
 
 /// States are small, and most are dropped at once.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const HELP: &str = "\
-Explores the states of small networks of sync nodes, on all connected graphs, and says for each whether it got to the end.
-
-Usage: gossip-model [OPTIONS]
-
-  --nodes N       graphs of up to so many nodes, 2 to 4           [4]
-  --for TIME      stop exploring a network after so many seconds  [60]
-  --brief         less of everything: for every change
-  --planted       only check the checker
-  --json          one line of JSON for each network
-  --help          this
-
+const DETAILS: &str = "\
 What may happen, in any order and at any moment: edits at any node, messages that arrive late, timers, links that break
 with what is in flight and come back, programs that are killed and lose what their disk had not synced. What was lost is
 sent again, and edits come by several ways: `again` counts how often something arrived that was there already.
@@ -50,40 +26,27 @@ on that disk; when nothing moves any more, all that are connected agree; and fro
 in a bounded number of steps. Repair by comparing everything now and then is switched off, so that nothing hides behind it.
 
 Then the checker is checked: the two mistakes of the protocol's first draft are planted, and it must find both; with --brief, one.
-Exit code: 0 as it must be, 1 not, 2 wrong usage.
-";
+Exit code: 0 as it must be, 1 not, 2 wrong usage.";
 
+/// Explores the states of small networks of sync nodes, on all connected graphs, and says for each whether it got to the end.
+#[derive(Parser)]
+#[command(after_help = DETAILS)]
 struct Options {
-    nodes: usize,
+    /// Explore graphs of up to so many nodes, 2 to 4
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(2..=4))]
+    nodes: u8,
+    /// Stop exploring a network after this time
+    #[arg(long = "for", value_name = "SECONDS", default_value = "60", value_parser = verify::seconds)]
     time: Duration,
+    /// Explore less, as a check for every change
+    #[arg(long)]
     brief: bool,
+    /// Only check the checker
+    #[arg(long)]
     planted: bool,
+    /// Print one line of JSON for each network
+    #[arg(long)]
     json: bool,
-}
-
-fn options() -> Result<Option<Options>, String> {
-    let mut options =
-        Options { nodes: 4, time: Duration::from_secs(60), brief: false, planted: false, json: false };
-    let mut args = std::env::args().skip(1);
-    while let Some(arg) = args.next() {
-        let mut number = || {
-            let value = args.next().ok_or_else(|| format!("{arg} wants a number"))?;
-            value.parse::<f64>().map_err(|_| format!("{arg} wants a number, not {value}"))
-        };
-        match arg.as_str() {
-            "--help" | "-h" => return Ok(None),
-            "--brief" => options.brief = true,
-            "--planted" => options.planted = true,
-            "--json" => options.json = true,
-            "--nodes" => options.nodes = number()?.clamp(2.0, 4.0) as usize,
-            "--for" => {
-                let time = Duration::try_from_secs_f64(number()?);
-                options.time = time.map_err(|error| format!("--for: {error}"))?;
-            }
-            _ => return Err(format!("{arg} is unknown; see --help")),
-        }
-    }
-    Ok(Some(options))
 }
 
 /// What exploring one graph came to.
@@ -152,12 +115,9 @@ fn say(graph: &Graph, scope: &Scope, explored: &Explored, json: bool) {
 }
 
 fn main() -> ExitCode {
-    let options = match given(options(), HELP) {
-        Ok(options) => options,
-        Err(end) => return end,
-    };
+    let options = Options::parse();
     let (mut good, mut states, mut whole) = (true, 0, true);
-    for graph in graphs(options.nodes).filter(|_| !options.planted) {
+    for graph in graphs(usize::from(options.nodes)).filter(|_| !options.planted) {
         for scope in scopes(graph.nodes, options.brief) {
             let explored = explore(Network::new(graph.clone(), scope, None), options.time);
             say(&graph, &scope, &explored, options.json);

@@ -1,41 +1,25 @@
 //! The track record: how much was tried, and how much of it failed. One command, one table.
 
-#[path = "../given.rs"]
-mod given;
-#[path = "../record.rs"]
-mod record;
-
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use clap::Parser;
 use crdt::testkit::sim::{self, Plan, Topology};
 use crdt::testkit::{Scope, Subject};
 use crdt_kit::{scenarios, subjects, types};
-use given::given;
-use record::{Record, Row, bar};
 use serde_json::Value;
+use verify::record::{Record, Row, bar};
 
 /// Most of what is played is small states that are made, compared and dropped.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const HELP: &str = "\
-Plays everything that can be played by chance or exhaustively, each for a while, and says what came of it.
+const DETAILS: &str = "\
 A run adds to the record in its folder and goes on with seeds that the record has not seen, so the bars can be reached in
 several runs: 10,000,000 histories of each type, as many networks, 1,000,000 of each scenario, 5,000,000 power cuts, 100,000 clusters.
-
-Usage: score [OPTIONS] [ROW...]
-
-  ROW             histories, scenarios, exhaustive, networks, power-cuts, model, clusters   [all]
-  --each TIME     seconds for each row, type, and network of the model           [10]
-  --most N        until the record has so many of each                           [its bar]
-  --type NAME     of the first three rows these only, as `crdt-fuzz list` names them; again for more   [all]
-  --seed S        where to begin                                                 [1]
-  --out DIR       the folder of the record: score.md and score.json              [.]
-  --help          this
 
 histories    schedules of edits, exchanges and faults on each type of the library, against every law of the kit
 scenarios    the same on values that are large, forget, are watched, undone or damaged, or report conflicts
@@ -47,16 +31,31 @@ model        states of small networks explored by the model checker (gossip-mode
              the end; then it looks for two planted mistakes, however long that takes, which is not in the table
 clusters     whole daemons in simulated time, with faults (daemon-sim)
 
-Exit code: 0 nothing failed, 1 something did, 2 wrong usage.
-";
+Exit code: 0 nothing failed, 1 something did, 2 wrong usage.";
 
+/// Plays everything that can be played by chance or exhaustively, each for a while, and says what came of it.
+#[derive(Parser)]
+#[command(after_help = DETAILS)]
 struct Options {
+    /// The rows to play; by default, all
+    #[arg(value_name = "ROW", value_parser = ROWS.map(|(name, _)| name))]
     rows: Vec<String>,
+    /// Time for each row, type, and network of the model
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = verify::seconds)]
     each: Duration,
+    /// Play until the record has so many of each; by default, until its bar
+    #[arg(long, value_name = "N")]
     most: Option<u64>,
+    /// The first seed
+    #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Limit the first three rows to this type, as `crdt-fuzz list` names it; repeat it for more
+    #[arg(long = "type", value_name = "NAME", value_parser = type_name)]
     types: Vec<String>,
+    /// The folder of the record: score.md and score.json
+    #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
+    #[arg(skip)]
     record: Mutex<Record>,
 }
 
@@ -82,39 +81,9 @@ impl Options {
     }
 }
 
-fn options() -> Result<Option<Options>, String> {
-    let mut options = Options {
-        rows: Vec::new(),
-        each: Duration::from_secs(10),
-        most: None,
-        seed: 1,
-        types: Vec::new(),
-        out: PathBuf::from("."),
-        record: Mutex::default(),
-    };
-    let mut args = std::env::args().skip(1);
-    while let Some(arg) = args.next() {
-        let mut value = || args.next().ok_or_else(|| format!("{arg} wants a value"));
-        let number = |text: String| text.parse::<u64>().map_err(|_| format!("{text} is no number"));
-        match arg.as_str() {
-            "--help" | "-h" => return Ok(None),
-            "--each" => options.each = Duration::from_secs(number(value()?)?),
-            "--most" => options.most = Some(number(value()?)?),
-            "--seed" => options.seed = number(value()?)?,
-            "--type" => {
-                let name = value()?;
-                if !subjects().iter().any(|subject| subject.name() == name) {
-                    return Err(format!("{name} is no type; `crdt-fuzz list` has them"));
-                }
-                options.types.push(name);
-            }
-            "--out" => options.out = value()?.into(),
-            row if ROWS.iter().any(|(name, _)| *name == row) => options.rows.push(arg),
-            _ => return Err(format!("{arg} is unknown; see --help")),
-        }
-    }
-    options.record = Mutex::new(Record::read(&options.out)?);
-    Ok(Some(options))
+fn type_name(name: &str) -> Result<String, &'static str> {
+    let is_known = subjects().iter().any(|subject| subject.name() == name);
+    if is_known { Ok(name.to_owned()) } else { Err("no such type; `crdt-fuzz list` has them") }
 }
 
 type Run = fn(&Options);
@@ -130,10 +99,14 @@ const ROWS: [(&str, Run); 7] = [
 ];
 
 fn main() -> ExitCode {
-    let options = match given(options(), HELP) {
-        Ok(options) => options,
-        Err(end) => return end,
-    };
+    let mut options = Options::parse();
+    match Record::read(&options.out) {
+        Ok(record) => options.record = Mutex::new(record),
+        Err(error) => {
+            eprintln!("error: {error}");
+            return ExitCode::from(2);
+        }
+    }
     for (name, run) in ROWS {
         if options.rows.is_empty() || options.rows.iter().any(|row| row == name) {
             eprintln!("{name} …");
@@ -315,7 +288,7 @@ fn child(what: &str, of: &str, program: &str, args: &[&str], key: &str) -> (Row,
 }
 
 fn model(options: &Options) {
-    let time = options.each.as_secs().to_string();
+    let time = options.each.as_secs_f64().to_string();
     let of = "states of sync nodes on all connected graphs of up to 4";
     let (row, networks) = child("model", of, "gossip-model", &["--json", "--for", &time], "states");
     let whole = networks.iter().filter(|network| network["outcome"] == "holds").count();
@@ -328,8 +301,9 @@ fn model(options: &Options) {
 fn clusters(options: &Options) {
     let (what, of) = ("clusters", "daemons in simulated time");
     let (passed, wanted) = options.share(what, of);
-    let [time, seed, most] =
-        [options.each.as_secs(), options.seed.wrapping_add(passed), wanted].map(|n| n.to_string());
+    let time = options.each.as_secs_f64().to_string();
+    let seed = options.seed.wrapping_add(passed).to_string();
+    let most = wanted.to_string();
     let args = ["--json", "--for", &time, "--seed", &seed, "--seeds", &most];
     options.note(child(what, of, "daemon-sim", &args, "clusters").0);
 }

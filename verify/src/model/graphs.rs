@@ -2,14 +2,14 @@
 
 /// A graph of nodes 0, 1, …
 #[derive(Clone, Debug)]
-pub(crate) struct Graph {
-    pub(crate) name: &'static str,
-    pub(crate) nodes: usize,
-    pub(crate) edges: &'static [(usize, usize)],
+pub struct Graph {
+    pub name: &'static str,
+    pub nodes: usize,
+    pub edges: &'static [(usize, usize)],
 }
 
 /// Those of two to `most` nodes; at most four.
-pub(crate) fn graphs(most: usize) -> impl Iterator<Item = Graph> {
+pub fn graphs(most: usize) -> impl Iterator<Item = Graph> {
     const ALL: [(&str, usize, &[(usize, usize)]); 9] = [
         ("pair", 2, &[(0, 1)]),
         ("line of 3", 3, &[(0, 1), (1, 2)]),

@@ -10,32 +10,32 @@ use crdt::Dot;
 use crdt::sync::{InjectedBug, LinkId};
 use stateright::{Model, Property};
 
-use crate::graphs::Graph;
-use crate::peers::{Message, Peer, Peers, Step};
-use crate::toy::Event;
+use super::graphs::Graph;
+use super::peers::{Message, Peer, Peers, Step};
+use super::toy::Event;
 
 /// No event without those before it, none that nobody wrote, nothing called durable that is not.
-pub(crate) const SAFE: &str = "safe";
+pub const SAFE: &str = "safe";
 /// When nothing moves any more, all that are connected agree.
-pub(crate) const AGREE: &str = "quiet nodes agree";
+pub const AGREE: &str = "quiet nodes agree";
 /// From here a fair schedule leads to where nothing moves. Looked at in every eighth state: it takes dozens of steps.
-pub(crate) const RECOVER: &str = "comes to rest";
+pub const RECOVER: &str = "comes to rest";
 
 /// Steps of a fair schedule within which everything must have come to rest.
 const REST_WITHIN: usize = 400;
 
 /// How much may happen.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Hash)]
-pub(crate) struct Scope {
-    pub(crate) edits: u8,
+pub struct Scope {
+    pub edits: u8,
     /// How often a link breaks; it may come back at any time after.
-    pub(crate) cuts: u8,
+    pub cuts: u8,
     /// How often a program is killed and started again. With it, disks sync when they like.
-    pub(crate) crashes: u8,
+    pub crashes: u8,
     /// Whether a timer may run out while a message is on its way, or only when none is. It multiplies the states.
-    pub(crate) hasty: bool,
+    pub hasty: bool,
     /// Begins with nodes that never met; else every node has written and all is known everywhere.
-    pub(crate) cold: bool,
+    pub cold: bool,
 }
 
 impl fmt::Display for Scope {
@@ -48,17 +48,17 @@ impl fmt::Display for Scope {
 }
 
 /// The state machine.
-pub(crate) struct Network {
+pub struct Network {
     graph: Graph,
     scope: Scope,
     peers: Peers,
     /// How often something arrived that was there already: by another way, or again after a break.
-    pub(crate) again: AtomicU64,
+    pub again: AtomicU64,
 }
 
 /// One thing that happens.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum Action {
+pub enum Action {
     Edit(usize),
     /// The oldest message on this link arrives, towards this end of it.
     Arrive {
@@ -84,7 +84,7 @@ struct Link {
 }
 
 #[derive(Clone)]
-pub(crate) struct State {
+pub struct State {
     peers: Vec<Arc<Peer>>,
     links: Vec<Link>,
     left: Scope,
@@ -121,7 +121,7 @@ impl PartialEq for State {
 }
 
 impl Network {
-    pub(crate) fn new(graph: Graph, scope: Scope, planted: Option<InjectedBug>) -> Self {
+    pub fn new(graph: Graph, scope: Scope, planted: Option<InjectedBug>) -> Self {
         Network { graph, scope, peers: Peers::new(planted, scope.crashes > 0), again: AtomicU64::new(0) }
     }
 
@@ -236,7 +236,7 @@ impl Network {
     }
 
     /// The first node that has broken what must hold whatever happened, and how.
-    pub(crate) fn unsafe_node<'a>(&self, state: &'a State) -> Option<(usize, &'a str)> {
+    pub fn unsafe_node<'a>(&self, state: &'a State) -> Option<(usize, &'a str)> {
         state.peers.iter().enumerate().find_map(|(i, peer)| {
             // What a peer said to be durable is on its disk, in this life or an earlier one.
             let is_misled = |(l, end): (usize, usize)| {

@@ -12,7 +12,7 @@ use crdt::sync::{Config, DocId, InjectedBug, Input, Kind, LinkId, Millis, Node, 
 use crdt::{Delta, Dot, ReplicaId, Replicated, VersionVector};
 use dashmap::DashMap;
 
-use crate::toy::{Event, Toy};
+use super::toy::{Event, Toy};
 
 const KIND: Kind = Kind(7);
 

@@ -9,7 +9,7 @@ use crdt::sync::{DocId, OpenError};
 use crdt::{Replicated, VersionVector};
 use sync_daemon::{Peer, PeerConfig, PeerError};
 
-use crate::ledger::{DOCS, Shared, Shown};
+use super::ledger::{DOCS, Shared, Shown};
 
 pub(crate) const PORT: u16 = 7420;
 /// How often an app shows what it has, once the faults are over.

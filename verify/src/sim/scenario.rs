@@ -8,8 +8,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use sync_daemon::simulation;
 use turmoil::{Builder, Sim};
 
-use crate::ledger::Shared;
-use crate::node::{dir, life, name};
+use super::ledger::Shared;
+use super::node::{dir, life, name};
 
 /// A simulated tick: messages and timers are as exact as this.
 const TICK: Duration = Duration::from_millis(20);
@@ -21,19 +21,19 @@ const SETTLE_WITHIN: Duration = Duration::from_secs(180);
 
 /// What a run came to.
 #[derive(Debug)]
-pub(crate) struct Outcome {
-    pub(crate) edits: u64,
-    pub(crate) durable: u64,
-    pub(crate) faults: BTreeMap<String, u64>,
+pub struct Outcome {
+    pub edits: u64,
+    pub durable: u64,
+    pub faults: BTreeMap<String, u64>,
     /// How long all took to agree after the faults ended, or what is wrong.
-    pub(crate) settled: Result<Duration, String>,
+    pub settled: Result<Duration, String>,
     /// Of all that happened.
-    pub(crate) fingerprint: u64,
+    pub fingerprint: u64,
 }
 
 impl Outcome {
     /// Of a run that came to no end.
-    pub(crate) fn failed(reason: String) -> Outcome {
+    pub fn failed(reason: String) -> Outcome {
         Outcome { edits: 0, durable: 0, faults: BTreeMap::new(), settled: Err(reason), fingerprint: 0 }
     }
 }
@@ -62,7 +62,7 @@ struct Cluster<'a> {
     ledger: Shared,
 }
 
-pub(crate) fn run(seed: u64, story: bool) -> Outcome {
+pub fn run(seed: u64, story: bool) -> Outcome {
     simulation::begin(seed);
     let mut rng = fastrand::Rng::with_seed(seed ^ 0x5eed);
     let nodes = rng.usize(3..=5);

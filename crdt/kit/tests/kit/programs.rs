@@ -23,6 +23,31 @@ fn the_simulator_measures_a_backlog() {
 }
 
 #[test]
+fn the_simulator_keeps_the_forms_of_its_arguments() {
+    for (args, status) in [
+        ("--unknown --help", 0),
+        ("backlog -h", 0),
+        ("--nodes 9 --nodes 3 --topology all --topology line --edits 1 --quiet --quiet", 0),
+        ("backlog --topology line --nodes 2 --docs 9 --docs 1 --quiet", 0),
+        ("reconcile 1 2", 0),
+        ("reconcile . 1", 0),
+        ("reconcile 0", 2),
+        ("reconcile 1 .", 2),
+        ("--nodes 1", 2),
+        ("--latency 5", 2),
+        ("--stale", 2),
+        ("--nodes 3 mesh", 2),
+        ("mesh --topology ring", 2),
+        ("backlog --kill 5", 2),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut program = Command::new(env!("CARGO_BIN_EXE_crdt-sim"));
+        let output = program.args(args.split(' ')).current_dir(&folder).output().unwrap();
+        assert_eq!(output.status.code(), Some(status), "{args}: {output:?}");
+    }
+}
+
+#[test]
 fn a_run_of_several_wrong_types_ends_with_a_summary() {
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("many_wrong_types");
     let mut program = Command::new(env!("CARGO_BIN_EXE_crdt-fuzz"));

@@ -2,44 +2,54 @@
 
 use std::process::ExitCode;
 
-use crdt::testkit::sim::{Plan, catch_up};
+use crdt::testkit::sim::{Backlog, catch_up};
 
-use crate::{Options, report_violation};
+use crate::options::{WiredNetwork, at_least};
+use crate::report_violation;
 
-/// The options that `crdt-sim backlog` has before those of the user.
-const DEFAULTS: &str =
-    "--nodes 6 --docs 300 --edits 60 --writers 1 --latency 280-320 --bandwidth 64 --buffer 65536";
-/// The options that only a simulation in stages has.
-const FOREIGN: [&str; 8] =
-    ["--every", "--at-once", "--kill", "--churn", "--faults", "--reach-all", "--csv", "--svg"];
-
-/// Runs the command, or says what is wrong with its arguments.
-pub(crate) fn run(args: &[String]) -> Result<ExitCode, String> {
-    let mut all: Vec<String> = DEFAULTS.split(' ').map(str::to_owned).collect();
-    all.extend_from_slice(args);
-    let options = crate::options(&all, &FOREIGN)?;
-    Ok(table(&options))
+// The defaults are a few sites behind slow lines.
+#[derive(clap::Args)]
+#[command(
+    mut_arg("nodes", |arg| arg.default_value("6")),
+    mut_arg("docs", |arg| arg.default_value("300")),
+    mut_arg("edits", |arg| arg.default_value("60").help("Edits in each document")),
+    mut_arg("writers", |arg| arg.default_value("1")),
+    mut_arg("latency", |arg| arg.default_value("280-320")),
+    mut_arg("bandwidth", |arg| arg.default_value("64")),
+    mut_arg("buffer", |arg| arg.default_value("65536"))
+)]
+pub(crate) struct Options {
+    /// Number of nodes that hold the documents
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = at_least::<1>)]
+    holders: usize,
+    /// Give the other nodes an earlier version of each document
+    #[arg(long)]
+    stale: bool,
+    #[command(flatten)]
+    network: WiredNetwork,
 }
 
-fn table(options: &Options) -> ExitCode {
+pub(crate) fn table(options: &Options) -> ExitCode {
+    let mut backlog = Backlog::default().held_by(options.holders);
+    if options.stale {
+        backlog = backlog.stale();
+    }
     say!("topology     nodes  seed  deltas/doc       bytes  bytes/content  settle ms");
-    for topology in &options.topologies {
-        for seed in options.plan.seed..options.plan.seed.saturating_add(options.runs) {
-            let plan = Plan { topology: *topology, seed, ..options.plan.clone() };
-            let cost = match catch_up(&plan, options.line, options.backlog) {
-                Ok(cost) => cost,
-                Err(broken) => return report_violation(&plan, &broken),
-            };
-            say!(
-                "{:<11} {:>6} {seed:>5} {:>11.3} {:>11} {:>14.3} {:>10}",
-                topology.name(),
-                plan.nodes,
-                cost.deltas_per_doc,
-                cost.bytes,
-                cost.bytes_over_content,
-                cost.settled_ms,
-            );
-        }
+    for plan in options.network.plans() {
+        let cost = match catch_up(&plan, options.network.line(), backlog) {
+            Ok(cost) => cost,
+            Err(broken) => return report_violation(&plan, &broken),
+        };
+        say!(
+            "{:<11} {:>6} {:>5} {:>11.3} {:>11} {:>14.3} {:>10}",
+            plan.topology.name(),
+            plan.nodes,
+            plan.seed,
+            cost.deltas_per_doc,
+            cost.bytes,
+            cost.bytes_over_content,
+            cost.settled_ms,
+        );
     }
     ExitCode::SUCCESS
 }

@@ -4,28 +4,31 @@ use std::process::ExitCode;
 
 use crdt::testkit::sim::{Healing, Plan, self_heal};
 
-/// The options that only the other commands have.
-const FOREIGN: &str = "--topology --edits --every --at-once --churn --faults --bandwidth --buffer --reach-all \
-    --csv --svg --holders --stale";
+use crate::options::Network;
 
-/// Runs the command, or says what is wrong with its arguments.
-pub(crate) fn run(args: &[String]) -> Result<ExitCode, String> {
-    let mut all = vec!["--kill".to_owned(), "33".to_owned()];
-    all.extend_from_slice(args);
-    let options = crate::options(&all, &Vec::from_iter(FOREIGN.split(' ')))?;
-    let nodes = options.plan.nodes;
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Nodes that are killed with the seed
+    #[arg(long, value_name = "PERCENT", default_value_t = 33)]
+    kill: usize,
+    #[command(flatten)]
+    network: Network,
+}
+
+pub(crate) fn table(options: &Options) -> ExitCode {
     say!(" nodes  seed  stage      settle ms  most links    dials");
-    for seed in options.plan.seed..options.plan.seed.saturating_add(options.runs) {
-        let stages = match self_heal(&Plan { seed, ..options.plan.clone() }) {
+    for plan in options.network.plans() {
+        let Plan { nodes, seed, .. } = plan;
+        let stages = match self_heal(&Plan { kill_percent: options.kill, ..plan }) {
             Ok(stages) => stages,
             Err(broken) => {
                 eprintln!("BROKEN mesh of {nodes} seed {seed}: {broken}");
-                return Ok(ExitCode::FAILURE);
+                return ExitCode::FAILURE;
             }
         };
         for Healing { stage, settled_ms, most_links, dials, .. } in stages {
             say!("{nodes:>6} {seed:>5}  {stage:<9} {settled_ms:>10} {most_links:>11} {dials:>8}");
         }
     }
-    Ok(ExitCode::SUCCESS)
+    ExitCode::SUCCESS
 }

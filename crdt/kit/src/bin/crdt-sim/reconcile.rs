@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use crate::{number, write_files};
+use crate::options::{at_least, folder};
+use crate::write_files;
 use crdt::sync::reconcile::{Index, Item, VersionHash, simulate, simulate_sketch};
 use crdt::sync::sketch::Sketch;
 use crdt::sync::{DocId, Fleet, Kind, Lane};
@@ -88,22 +89,39 @@ struct Row {
     least: f64,
 }
 
-/// Prints the cost for each size and number of changed documents. If the first argument is a folder, also
-/// writes files there.
-pub(crate) fn table(arguments: &[String]) -> ExitCode {
-    let (folder, sizes) = match arguments.split_first() {
-        Some((first, rest)) if first.parse::<usize>().is_err() => (Some(first), rest),
-        _ => (None, arguments),
-    };
-    let sizes: Result<Vec<usize>, String> = sizes.iter().map(|n| number("a size", n, 1)).collect();
-    let sizes = match sizes {
-        Ok(sizes) if sizes.is_empty() => vec![1_000, 10_000, 100_000, 1_000_000],
-        Ok(sizes) => sizes,
-        Err(wrong) => {
-            eprintln!("crdt-sim: {wrong}; see crdt-sim --help");
-            return ExitCode::from(2);
-        }
-    };
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// A folder in which to also write reconcile.md, .csv and .svg; or else the first N
+    #[arg(value_name = "FOLDER", value_parser = folder_or_size, allow_hyphen_values = true)]
+    first: Option<First>,
+    /// Numbers of documents; by default, 1000 10000 100000 1000000
+    #[arg(value_name = "N", value_parser = at_least::<1>)]
+    sizes: Vec<usize>,
+}
+
+#[derive(Clone)]
+enum First {
+    Folder(String),
+    Size(usize),
+}
+
+fn folder_or_size(value: &str) -> Result<First, String> {
+    let is_number = value.parse::<usize>().is_ok();
+    if is_number { at_least::<1>(value).map(First::Size) } else { folder(value).map(First::Folder) }
+}
+
+/// Prints the cost for each size and number of changed documents. Given a folder, also writes files there.
+pub(crate) fn table(options: &Options) -> ExitCode {
+    let mut sizes = options.sizes.clone();
+    let mut folder = None;
+    match &options.first {
+        Some(First::Folder(name)) => folder = Some(name),
+        Some(First::Size(size)) => sizes.insert(0, *size),
+        None => {}
+    }
+    if sizes.is_empty() {
+        sizes = vec![1_000, 10_000, 100_000, 1_000_000];
+    }
     let rows: Vec<Row> = sizes.into_iter().flat_map(measure).collect();
     let text = markdown(&rows);
     say!("{text}");

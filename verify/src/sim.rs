@@ -1,0 +1,7 @@
+//! Clusters of daemons in simulated time, which `daemon-sim` runs.
+
+mod ledger;
+mod node;
+mod scenario;
+
+pub use scenario::{Outcome, run};
