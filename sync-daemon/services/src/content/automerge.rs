@@ -4,13 +4,15 @@
 //! |---|---|
 //! | `branches.rs` | what two concurrent states have done to their elements and texts |
 //! | `node.rs` | a copy of a value, with its types, ids, marks and blocks |
-//! | `paste.rs` | the edits that turn a value into such a copy |
-//! | `runs.rs` | such a copy of a text that is given in the rich view |
+//! | `paste.rs` | the second step of a write: the edits that carry out a plan |
+//! | `plan.rs` | the first step: what corresponds to what |
+//! | `runs.rs` | the node of a text that is given in the rich view |
 //! | `text.rs` | the diff of a text, block by block |
 
 pub(super) mod branches;
 pub(super) mod node;
 pub(super) mod paste;
+pub(super) mod plan;
 pub(super) mod runs;
 pub(super) mod text;
 
@@ -91,25 +93,4 @@ impl Slot {
             None => self.put(doc, automerge::ScalarValue::counter(new).into()),
         }
     }
-}
-
-pub(super) fn insert(
-    doc: &mut AutoCommit,
-    list: &ObjId,
-    index: usize,
-    values: Vec<hydrate::Value>,
-) -> Result<(), Error> {
-    Ok(doc.splice(list, index, 0, values)?)
-}
-
-/// Deletes the elements of a list of length `len`, except those with the indices `kept`.
-pub(super) fn retain(
-    doc: &mut AutoCommit,
-    list: &ObjId,
-    len: usize,
-    kept: impl Iterator<Item = usize>,
-) -> Result<(), Error> {
-    let mut is_kept = vec![false; len];
-    kept.for_each(|index| is_kept[index] = true);
-    (0..len).rev().filter(|index| !is_kept[*index]).try_for_each(|index| Ok(doc.delete(list, index)?))
 }

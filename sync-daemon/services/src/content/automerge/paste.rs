@@ -1,30 +1,28 @@
-//! The edits that turn a value of an automerge document into a [`Node`], with its types, marks and blocks.
+//! The second step of a write: the edits that carry out a [`Plan`].
 //!
-//! In this file, `now` is what the document shows and `then` is the node.
+//! In this file, `now` is what the document shows and `then` is what it has to show.
 
 use std::mem::discriminant;
 
 use automerge::marks::{ExpandMark, Mark};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ObjId, ReadDoc, ScalarValue};
-use crdt::doc::{ElementMatch, Value, match_elements};
 use crdt::internal::sorted::{SortedMap, SortedSet};
 
 use super::node::{BLOCK, Content, MAX_DEPTH, Node, RichText};
-use super::text::set_text;
-use super::{Error, Slot, retain};
+use super::plan::{Element, Plan, is_same, plan_copy};
+use super::text::{set_string, set_text};
+use super::{Error, Slot};
 
+/// Writes a copy of a node as the whole document.
 pub(in crate::content) fn at_root(doc: &mut AutoCommit, then: &Node) -> Result<(), Error> {
     let now = Node::root(doc)?;
-    match (&now.content, &then.content) {
-        (Content::Map(entries), Content::Map(then)) => map(doc, &now.id, entries, then),
-        _ => Err(Error::NotAMap),
-    }
+    apply_to_root(doc, &now, plan_copy(Some(&now), then))
 }
 
 pub(in crate::content) fn at(doc: &mut AutoCommit, slot: &Slot, then: &Node) -> Result<(), Error> {
     let now = Node::at(doc, slot)?;
-    update(doc, slot, now.as_ref(), then)
+    apply(doc, slot, now.as_ref(), plan_copy(now.as_ref(), then))
 }
 
 /// Inserts an element into a list.
@@ -34,7 +32,7 @@ pub(in crate::content) fn insert(
     index: usize,
     then: &Node,
 ) -> Result<(), Error> {
-    super::insert(doc, list, index, vec![then.unformatted()])?;
+    doc.splice(list, index, 0, vec![then.unformatted()])?;
     format(doc, &Slot::new(list, index), then)
 }
 
@@ -43,79 +41,82 @@ fn format(doc: &mut AutoCommit, slot: &Slot, then: &Node) -> Result<(), Error> {
     if then.has_formatting() { at(doc, slot, then) } else { Ok(()) }
 }
 
-fn update(doc: &mut AutoCommit, slot: &Slot, now: Option<&Node>, then: &Node) -> Result<(), Error> {
-    use ScalarValue::Counter;
-    match (now.map(|now| (&now.id, &now.content)), &then.content) {
-        (Some((id, Content::Map(now))), Content::Map(then)) => map(doc, id, now, then),
-        (Some((id, Content::List(now))), Content::List(then)) => list(doc, id, now, then),
-        (Some((id, Content::Text(now))), Content::Text(then)) => text(doc, id, now, then),
-        (Some((_, Content::Scalar(Counter(now)))), Content::Scalar(Counter(then))) => {
-            slot.set_counter(doc, now.into(), then.into())
-        }
-        (Some((_, Content::Scalar(now))), Content::Scalar(then)) if is_same(now, then) => Ok(()),
-        _ => {
-            slot.put(doc, then.unformatted())?;
-            format(doc, slot, then)
-        }
+pub(in crate::content) fn apply_to_root(doc: &mut AutoCommit, now: &Node, plan: Plan) -> Result<(), Error> {
+    match (plan, &now.content) {
+        (Plan::Map(then), Content::Map(entries)) => map(doc, &now.id, entries, then),
+        _ => Err(Error::NotAMap),
     }
 }
 
-fn is_same(a: &ScalarValue, b: &ScalarValue) -> bool {
-    a == b || matches!((a, b), (ScalarValue::F64(a), ScalarValue::F64(b)) if a.is_nan() && b.is_nan())
+/// Carries out a plan that was made for `now`, the value in `slot`.
+pub(in crate::content) fn apply(
+    doc: &mut AutoCommit,
+    slot: &Slot,
+    now: Option<&Node>,
+    plan: Plan,
+) -> Result<(), Error> {
+    match (plan, now.map(|now| (&now.id, &now.content))) {
+        (Plan::Keep, _) => Ok(()),
+        (Plan::Put(value), _) => slot.put(doc, value),
+        (Plan::PutCopy(then), _) => {
+            slot.put(doc, then.unformatted())?;
+            format(doc, slot, then)
+        }
+        (Plan::Counter(then), Some((_, Content::Scalar(ScalarValue::Counter(now))))) => {
+            slot.set_counter(doc, now.into(), then)
+        }
+        (Plan::Characters(then), Some((id, Content::Text(now)))) => set_string(doc, id, now, then),
+        (Plan::Text(then), Some((id, Content::Text(now)))) => text(doc, id, now, then),
+        (Plan::Map(then), Some((id, Content::Map(now)))) => map(doc, id, now, then),
+        (Plan::List(then), Some((id, Content::List(now)))) => list(doc, id, now, then),
+        _ => unreachable!("the plan was made for a value of another type"),
+    }
 }
 
 fn map(
     doc: &mut AutoCommit,
     id: &ObjId,
     now: &SortedMap<String, Node>,
-    then: &SortedMap<String, Node>,
+    then: Vec<(&String, Plan)>,
 ) -> Result<(), Error> {
-    for key in now.keys().filter(|key| !then.contains_key(*key)) {
+    for key in now.keys().filter(|key| then.binary_search_by_key(key, |(key, _)| *key).is_err()) {
         doc.delete(id, key)?;
     }
-    then.iter().try_for_each(|(key, then)| update(doc, &Slot::new(id, key), now.get(key), then))
-}
-
-fn list(doc: &mut AutoCommit, id: &ObjId, now: &[Node], then: &[Node]) -> Result<(), Error> {
-    let sources = sources(now, then);
-    retain(doc, id, now.len(), sources.iter().flatten().copied())?;
-    sources.iter().zip(then).enumerate().try_for_each(|(index, (source, then))| match source {
-        Some(from) => update(doc, &Slot::new(id, index), Some(&now[*from]), then),
-        None => insert(doc, id, index, then),
-    })
-}
-
-/// For each element of `then`, the element of `now` that continues it, in ascending order.
-///
-/// Elements with the same id match. An element that was overwritten, or deleted and restored, has a new id, so
-/// those between two such matches are compared by their content.
-fn sources(now: &[Node], then: &[Node]) -> Vec<Option<usize>> {
-    let indices: SortedMap<&ObjId, usize> = now.iter().map(|node| &node.id).zip(0..).collect();
-    let same_ids = then.iter().enumerate().filter_map(|(to, node)| Some((*indices.get(&node.id)?, to)));
-    let (mut sources, mut next) = (Vec::with_capacity(then.len() + 1), 0);
-    for (from, to) in same_ids.chain([(now.len(), then.len())]) {
-        let Some(gap) = now.get(next..from) else { continue };
-        let similar = similar(gap, &then[sources.len()..to]);
-        sources.extend(similar.into_iter().map(|source| Some(next + source?)).chain([Some(from)]));
-        next = from + 1;
+    for (key, plan) in then.into_iter().filter(|(_, plan)| !matches!(plan, Plan::Keep)) {
+        apply(doc, &Slot::new(id, key), now.get(key), plan)?;
     }
-    sources.truncate(then.len());
-    sources
+    Ok(())
 }
 
-/// Matches plain values and texts by a diff, and maps and lists only if they are equal. Otherwise concurrent edits
-/// of one record would end up in another.
-fn similar(now: &[Node], then: &[Node]) -> Vec<Option<usize>> {
-    if now.is_empty() || then.is_empty() {
-        return vec![None; then.len()];
+fn list(doc: &mut AutoCommit, id: &ObjId, now: &[Node], then: Vec<Element>) -> Result<(), Error> {
+    let mut is_kept = vec![false; now.len()];
+    for element in &then {
+        if let Element::Kept(from, _) = element {
+            is_kept[*from] = true;
+        }
     }
-    let [old, new] = [now, then].map(|nodes| nodes.iter().map(Node::value).collect::<Vec<_>>());
-    let source = |(to, matched): (usize, ElementMatch)| {
-        let ElementMatch::Kept(from) = matched else { return None };
-        let is_same_type = discriminant(&now[from].content) == discriminant(&then[to].content);
-        (is_same_type && (matches!(new[to], Value::Scalar(_)) || old[from] == new[to])).then_some(from)
-    };
-    match_elements(&old, &new).into_iter().enumerate().map(source).collect()
+    // From the end, so that the remaining indices stay valid.
+    for index in (0..now.len()).rev().filter(|index| !is_kept[*index]) {
+        doc.delete(id, index)?;
+    }
+    let mut index: usize = 0;
+    for element in then {
+        let slot = Slot::new(id, index);
+        let len = if let Element::New(values) = &element { values.len() } else { 1 };
+        match element {
+            Element::Kept(from, plan) => apply(doc, &slot, Some(&now[from]), plan)?,
+            // Automerge has no move. A copy keeps the types and the formatting, but has new ids.
+            Element::Moved(from, plan) => {
+                insert(doc, id, index, &now[from])?;
+                let copy = Node::at(doc, &slot)?;
+                apply(doc, &slot, copy.as_ref(), plan)?;
+            }
+            Element::New(values) => doc.splice(id, index, 0, values)?,
+            Element::Copy(then) => insert(doc, id, index, then)?,
+        }
+        index += len;
+    }
+    Ok(())
 }
 
 fn text(doc: &mut AutoCommit, id: &ObjId, now: &RichText, then: &RichText) -> Result<(), Error> {
@@ -133,7 +134,7 @@ fn text(doc: &mut AutoCommit, id: &ObjId, now: &RichText, then: &RichText) -> Re
     for (pos, then) in &then.blocks {
         let slot = Slot::new(id, *pos);
         match now.blocks.get(pos).filter(|now| discriminant(&now.content) == discriminant(&then.content)) {
-            Some(now) => update(doc, &slot, Some(now), then)?,
+            Some(now) => apply(doc, &slot, Some(now), plan_copy(Some(now), then))?,
             None => {
                 doc.batch_create_object(id, *pos, &then.unformatted(), true)?;
                 doc.delete(id, pos + 1)?;

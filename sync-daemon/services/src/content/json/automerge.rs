@@ -3,7 +3,7 @@
 //! New strings become texts, which is what Automerge's JavaScript clients read and write as strings. A text
 //! takes an operation for each character, so the options can ask for plain strings instead.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, TextEncoding, hydrate};
@@ -16,8 +16,8 @@ use super::rich::{NewValue, RichText, not_a_text};
 use super::target::{Outline, Source, Target, Views, check_shape, not_found};
 use super::{JsonError, JsonErrorKind, JsonOptions};
 use crate::content::automerge::node::{Content, Node};
-use crate::content::automerge::text::set_string;
-use crate::content::automerge::{Error, Slot, commit, insert, paste, retain, runs};
+use crate::content::automerge::plan::{Element, Plan};
+use crate::content::automerge::{Error, Slot, commit, paste, runs};
 
 /// Appending starts another change after this many operations, because each takes 200 bytes until it is committed.
 const CHANGE_OPERATIONS: usize = crdt::automerge::AutomergeDoc::FULL_CHANGE;
@@ -132,20 +132,19 @@ impl Target for AutomergeTarget<'_> {
     }
 
     fn set(&mut self, path: &Pointer, value: &NewValue, options: &JsonOptions) -> Result<(), JsonError> {
-        let (old, options) = (self.node(path)?, &options.at(path));
-        if !path.is_root() {
-            let slot = self.slot(path)?;
-            return Ok(self.update(&slot, old.as_ref(), &value.plain, options)?);
+        let old = self.node(path)?;
+        let plan = plan_json(old.as_ref(), &value.plain, &options.at(path));
+        if let Some(root) = old.as_ref().filter(|_| path.is_root()) {
+            return Ok(paste::apply_to_root(self.doc, root, plan)?);
         }
-        match (old.map(|old| old.content), &value.plain) {
-            (Some(Content::Map(old)), Value::Map(new)) => Ok(self.update_map(&ROOT, &old, new, options)?),
-            _ => Err(Error::NotAMap.into()),
-        }
+        let slot = self.slot(path)?;
+        Ok(paste::apply(self.doc, &slot, old.as_ref(), plan)?)
     }
 
     fn insert(&mut self, path: &Pointer, value: &NewValue, options: &JsonOptions) -> Result<(), JsonError> {
         let (list, index) = self.element(path)?;
-        Ok(insert(self.doc, &list, index, vec![create(&value.plain, &options.at(path))])?)
+        let element = create(&value.plain, &options.at(path));
+        Ok(self.doc.splice(&list, index, 0, vec![element]).map_err(Error::from)?)
     }
 
     fn set_text(&mut self, path: &Pointer, text: &RichText) -> Result<(), JsonError> {
@@ -161,7 +160,7 @@ impl Target for AutomergeTarget<'_> {
                 self.commit_if_full();
                 let len = self.doc.length(&object);
                 let values = (len..).zip(items).map(|(index, item)| create(item, &options.below(index)));
-                insert(self.doc, &object, len, values.collect())?;
+                self.doc.splice(&object, len, 0, Vec::from_iter(values)).map_err(Error::from)?;
             }
             Value::Map(entries) => {
                 for (key, entry) in entries {
@@ -248,89 +247,50 @@ fn check_counters(path: &Pointer, value: &Value, counters: &JsonOptions) -> Resu
     }
 }
 
-impl AutomergeTarget<'_> {
-    fn update(
-        &mut self,
-        slot: &Slot,
-        old: Option<&Node>,
-        new: &Value,
-        options: &JsonOptions,
-    ) -> Result<(), Error> {
-        match (old.map(|old| (&old.id, &old.content)), new) {
-            (Some((id, Content::Map(old))), Value::Map(new)) => self.update_map(id, old, new, options),
-            (Some((id, Content::List(old))), Value::List(new)) => self.update_list(id, old, new, options),
-            (Some((id, Content::Text(old))), Value::Scalar(Scalar::Str(new))) => {
-                set_string(self.doc, id, old, new)
-            }
-            (Some((_, Content::Scalar(old))), Value::Scalar(new)) if Scalar::from(old) == *new => Ok(()),
-            (Some((_, Content::Scalar(ScalarValue::Counter(old)))), Value::Scalar(Scalar::Int(new))) => {
-                slot.set_counter(self.doc, old.into(), *new)
-            }
-            (Some((_, Content::Scalar(old))), Value::Scalar(scalar)) => slot.put(
-                self.doc,
-                with_type_of(old, scalar, options).map_or_else(|| create(new, options), Into::into),
-            ),
-            _ => slot.put(self.doc, create(new, options)),
+/// The plan that makes `old` read as `new`. It keeps what JSON does not show, such as types and formatting.
+fn plan_json<'a>(old: Option<&Node>, new: &'a Value, options: &JsonOptions) -> Plan<'a> {
+    match (old.map(|old| &old.content), new) {
+        (Some(Content::Map(old)), Value::Map(new)) => {
+            let entries =
+                new.iter().map(|(key, new)| (key, plan_json(old.get(key), new, &options.below(key))));
+            Plan::Map(entries.collect())
         }
+        (Some(Content::List(old)), Value::List(new)) => plan_list(old, new, options),
+        (Some(Content::Text(_)), Value::Scalar(Scalar::Str(new))) => Plan::Characters(new),
+        (Some(Content::Scalar(old)), Value::Scalar(new)) if Scalar::from(old) == *new => Plan::Keep,
+        (Some(Content::Scalar(ScalarValue::Counter(_))), Value::Scalar(Scalar::Int(n))) => Plan::Counter(*n),
+        (Some(Content::Scalar(old)), Value::Scalar(scalar)) => {
+            Plan::Put(with_type_of(old, scalar, options).map_or_else(|| create(new, options), Into::into))
+        }
+        _ => Plan::Put(create(new, options)),
     }
+}
 
-    fn update_map(
-        &mut self,
-        id: &ObjId,
-        old: &SortedMap<String, Node>,
-        new: &BTreeMap<String, Value>,
-        options: &JsonOptions,
-    ) -> Result<(), Error> {
-        for key in old.keys().filter(|key| !new.contains_key(*key)) {
-            self.doc.delete(id, key)?;
-        }
-        new.iter().try_for_each(|(key, new)| {
-            self.update(&Slot::new(id, key), old.get(key), new, &options.below(key))
-        })
+fn plan_list<'a>(old: &[Node], new: &'a [Value], options: &JsonOptions) -> Plan<'a> {
+    let old_values: Vec<Value> = old.iter().map(Node::value).collect();
+    if old_values == new {
+        return Plan::Keep;
     }
-
-    fn update_list(
-        &mut self,
-        id: &ObjId,
-        old: &[Node],
-        new: &[Value],
-        options: &JsonOptions,
-    ) -> Result<(), Error> {
-        let old_values: Vec<Value> = old.iter().map(Node::value).collect();
-        if old_values == new {
-            return Ok(());
-        }
-        let matches = match options.key_field() {
-            Some(key) => match_elements_by(&old_values, new, key),
-            None => match_elements(&old_values, new),
-        };
-        let kept =
-            |matched: &ElementMatch| if let ElementMatch::Kept(from) = matched { Some(*from) } else { None };
-        retain(self.doc, id, old.len(), matches.iter().filter_map(kept))?;
-        let mut index = 0;
-        // Adjacent new elements are inserted in one batch.
-        for run in matches.chunk_by(|a, b| *a == ElementMatch::New && a == b) {
-            let slot = Slot::new(id, index);
-            match run {
-                [ElementMatch::Kept(from)] if old_values[*from] == new[index] => {}
-                [ElementMatch::Kept(from)] => {
-                    self.update(&slot, Some(&old[*from]), &new[index], &options.below(index))?
-                }
-                [ElementMatch::Moved(from)] => {
-                    paste::insert(self.doc, id, index, &old[*from])?;
-                    let copy = Node::at(self.doc, &slot)?;
-                    self.update(&slot, copy.as_ref(), &new[index], &options.below(index))?;
-                }
-                _ => {
-                    let values =
-                        (index..index + run.len()).map(|index| create(&new[index], &options.below(index)));
-                    insert(self.doc, id, index, values.collect())?;
-                }
+    let matches = match options.key_field() {
+        Some(key) => match_elements_by(&old_values, new, key),
+        None => match_elements(&old_values, new),
+    };
+    let mut elements = Vec::new();
+    for (index, new) in new.iter().enumerate() {
+        let plan = |from: usize| plan_json(Some(&old[from]), new, &options.below(index));
+        match matches[index] {
+            ElementMatch::Kept(from) if old_values[from] == *new => {
+                elements.push(Element::Kept(from, Plan::Keep))
             }
-            index += run.len();
+            ElementMatch::Kept(from) => elements.push(Element::Kept(from, plan(from))),
+            ElementMatch::Moved(from) => elements.push(Element::Moved(from, plan(from))),
+            _ => match elements.last_mut() {
+                Some(Element::New(batch)) => batch.push(create(new, &options.below(index))),
+                _ => elements.push(Element::New(vec![create(new, &options.below(index))])),
+            },
         }
-        Ok(())
     }
+    Plan::List(elements)
 }
 
 /// The new value with the type of the old one, if JSON does not show that type and the options name no other.
