@@ -28,11 +28,9 @@ use bytes::Bytes;
 use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{Broadcast, DocId, Input, LinkId, Millis, Role};
-use sync_daemon_store::internal::embedded::Store;
 use sync_daemon_store::internal::platform;
+use sync_daemon_store::internal::storage::Read;
 use sync_daemon_store::internal::storage::policy::Policy;
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::storage::{Read, Storage};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -40,6 +38,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use super::names::Names;
 use super::suspects::Suspects;
 use super::waiters::{Condition, Waiters};
+use crate::backend::Backend;
 use crate::dropped::DroppedCopies;
 use crate::event::Events;
 use crate::metrics::Metrics;
@@ -56,9 +55,9 @@ use local_copies::LocalCopies;
 use membership::Membership;
 use offload::{Finished, Offloader};
 use repair::Repair;
-use shared::{Follower, LinkHolds};
 use silence::Silences;
 use stamps::Stamper;
+use store::LaneStore;
 use trim::Trimmer;
 use write_ahead::WriteAhead;
 use write_batch::WriteBatch;
@@ -85,6 +84,7 @@ mod outbox;
 mod repair;
 mod silence;
 mod stamps;
+mod store;
 mod trim;
 mod write_ahead;
 mod write_batch;
@@ -184,7 +184,7 @@ impl Clock {
 }
 
 /// What a driver is given.
-pub(crate) struct Setup {
+pub(crate) struct Setup<'a> {
     /// The number of its lane.
     pub(crate) lane: usize,
     pub(crate) node: Node,
@@ -192,12 +192,7 @@ pub(crate) struct Setup {
     /// The driver's own queue, to which its tasks send their results.
     pub(crate) commands: mpsc::WeakSender<Command>,
     pub(crate) events: Events,
-    /// The store of either kind.
-    pub(crate) storage: Option<Arc<dyn Storage>>,
-    /// The same store, if it is the embedded one.
-    pub(crate) store: Option<Store>,
-    /// The same store, if it is a shared one.
-    pub(crate) shared: Option<Arc<dyn SharedStore>>,
+    pub(crate) backend: &'a Backend,
     /// How many peers this one is configured to stay connected to.
     pub(crate) configured_peers: usize,
     /// Whether it keeps a link to only one of them.
@@ -223,17 +218,11 @@ pub struct Driver {
     lane: usize,
     /// The state machine of the sync protocol, with the lane's documents.
     pub node: Node,
-    /// The store of either kind.
-    storage: Option<Arc<dyn Storage>>,
-    /// The same store, if it is the embedded one.
-    store: Option<Store>,
-    /// The lane's view of the same store, if it is a shared one.
-    follower: Option<Box<Follower>>,
+    store: LaneStore,
     /// Work on documents that are offloaded, or being read from the store.
     waiting_for_load: SortedMap<DocId, Vec<Work>>,
     waiters: Waiters,
     connections: Connections,
-    holds: LinkHolds,
     departures: Departures,
     silences: Silences,
     membership: Membership,
@@ -251,7 +240,6 @@ pub struct Driver {
     large_values: LargeValues,
     local: LocalCopies,
     dropped_copies: Arc<DroppedCopies>,
-    has_unsaved_copy: bool,
     suspects: Option<Suspects>,
     names: Arc<Names>,
     /// The last refusal of an attachment that was reported. Its other parts are refused for the same reason.
@@ -268,9 +256,10 @@ pub struct Driver {
 }
 
 impl Driver {
-    pub(crate) fn new(setup: Setup) -> Self {
-        let Setup { lane, mut node, commands, events, storage, store, shared, quotas, metrics, .. } = setup;
-        if shared.is_some() {
+    pub(crate) fn new(setup: Setup<'_>) -> Self {
+        let Setup { lane, mut node, commands, events, backend, quotas, metrics, .. } = setup;
+        let store = LaneStore::new(lane, backend);
+        if store.follower().is_some() {
             node.relay_presence();
         }
         if setup.is_read_only {
@@ -278,42 +267,38 @@ impl Driver {
         }
         let clock = Clock(Instant::now());
         Driver {
-            follower: shared.clone().map(|store| Box::new(Follower::new(lane, store))),
             waiting_for_load: SortedMap::new(),
             waiters: Waiters::default(),
             connections: Connections::new(lane, quotas.clone()),
-            holds: LinkHolds::default(),
             departures: Departures::default(),
             silences: Silences::new(lane),
             membership: Membership::new(
                 setup.configured_peers,
                 setup.fails_over,
                 setup.has_met_daemon,
-                storage.is_some(),
+                store.storage().is_some(),
             ),
             document_count: DocumentCount::default(),
             lag: Lag::new(clock, metrics.clone()),
             ids: IdTracker::new(clock, quotas.clone(), setup.is_read_only),
-            outbox: setup.outbox.saved_to(store.clone()),
+            outbox: setup.outbox.saved_if(store.embedded().is_some()),
             offloader: Offloader::new(commands.clone()),
             gathering: Gathering::default(),
             stamper: Stamper::default(),
             batch: WriteBatch::default(),
             dropped_edits: setup.dropped_edits,
             write_ahead: WriteAhead::default(),
-            repair: Repair::new(lane, store.clone()),
-            trimmer: Trimmer::new(setup.retention, store.clone(), shared, quotas.clone(), events.clone()),
+            repair: Repair::default(),
+            trimmer: Trimmer::new(setup.retention, quotas.clone(), events.clone()),
             large_values: LargeValues::default(),
             local: LocalCopies::default(),
             dropped_copies: setup.dropped_copies,
-            has_unsaved_copy: false,
             suspects: setup.suspects,
             names: setup.names,
             refused_attachment: None,
             on_broadcast: None,
             lane,
             node,
-            storage,
             store,
             clock,
             quotas,
@@ -329,18 +314,8 @@ impl Driver {
 
     /// Runs until it is told to stop or the last handle to the peer is dropped.
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
-        let lane = self.lane;
-        let store = self.store.as_ref().map(|store| Arc::clone(&store.state));
-        let mailbox = self.follower.as_ref().map(|follower| follower.mailbox());
         loop {
             let sleep = self.deadline().map(|at| at.saturating_sub(self.now()).min(3_600_000));
-            let committed = async {
-                match (&store, &mailbox) {
-                    (Some(state), _) => state.changed(lane).await,
-                    (_, Some(mailbox)) => mailbox.arrived().await,
-                    _ => std::future::pending().await,
-                }
-            };
             let more = self.connections.has_ready();
             let command = tokio::select! {
                 biased;
@@ -349,7 +324,7 @@ impl Driver {
                     None => return,
                 },
                 () = tokio::task::yield_now(), if more => None,
-                () = committed => None,
+                () = self.store.reported(self.lane) => None,
                 () = tokio::time::sleep(Duration::from_millis(sleep.unwrap_or_default())), if sleep.is_some() => None,
             };
             self.node.set_clock(self.now(), platform::wall_clock_ms());
@@ -388,7 +363,7 @@ impl Driver {
             self.node.next_deadline(),
             self.outbox.flush_at(),
             self.lag.deadline(),
-            self.follower.as_ref().map(|follower| follower.deadline()),
+            self.store.follower().map(|follower| follower.deadline()),
             self.ids.deadline(),
             self.departures.deadline(),
             self.gathering.deadline(),
@@ -429,7 +404,9 @@ impl Driver {
     async fn flush(&mut self) {
         self.handle_outputs();
         // Our tombstone covers the dropped edits. If a peer sent it back after a crash, nothing would look unseen.
-        if std::mem::take(&mut self.has_unsaved_copy) && self.store.is_some() {
+        if let LaneStore::Embedded { has_unsaved_copy, .. } = &mut self.store
+            && std::mem::take(has_unsaved_copy)
+        {
             self.dropped_copies.flush().await;
         }
         // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
@@ -444,7 +421,7 @@ impl Driver {
         self.repair_store().await;
         self.batch.release_permits();
         if self.outbox.flush_at().is_some_and(|at| at <= self.now()) {
-            self.outbox.flush().await;
+            self.outbox.flush(self.store.embedded()).await;
         }
         self.wake_waiters();
     }
@@ -469,7 +446,7 @@ impl Driver {
         self.end_due_gatherings(Millis::MAX);
         self.flush().await;
         self.finish_storing().await;
-        self.outbox.flush().await;
+        self.outbox.flush(self.store.embedded()).await;
         if !self.has_store() && self.node.config().role == Role::Client && self.progress().undurable > 0 {
             let reason =
                 "that no linked daemon has confirmed to be on its disk, and there is no data directory";

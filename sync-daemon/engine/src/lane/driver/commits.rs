@@ -9,26 +9,26 @@ use sync_daemon_store::internal::embedded::Store;
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::storage::{Guard, Record, Storage, Violation};
 
-use super::Driver;
 use super::offload::After;
 use super::write_ahead::{Change, Outcome, Reply};
+use super::{Driver, LaneStore};
 use crate::event::Event;
 
 impl Driver {
     /// Whether the peer has a store, either embedded or shared.
     pub fn has_store(&self) -> bool {
-        self.storage.is_some()
+        !matches!(self.store, LaneStore::Memory)
     }
 
     /// The embedded store.
     pub fn store(&self) -> Option<&Store> {
-        self.store.as_ref()
+        self.store.embedded()
     }
 
     /// Marks the embedded store as failed, for tests. Does nothing without one.
     #[cfg(any(test, feature = "test-support"))]
     pub fn fail_store(&self) {
-        if let Some(store) = &self.store {
+        if let Some(store) = self.store.embedded() {
             store.state.fail("injected by a test".to_owned());
         }
     }
@@ -46,7 +46,11 @@ impl Driver {
     /// Queues a delta of the node for the store.
     pub(super) fn queue_delta(&mut self, doc: DocId, kind: Kind, delta: Arc<Delta>) {
         // Other members of a fleet get an edit only after its commit, so there it must not wait.
-        let due = if self.follower.is_some() { Some(delta) } else { self.gathering.hold(&doc, kind, delta) };
+        let due = if self.store.follower().is_some() {
+            Some(delta)
+        } else {
+            self.gathering.hold(&doc, kind, delta)
+        };
         if let Some(delta) = due {
             self.batch.push(doc, kind, delta);
         }
@@ -67,24 +71,25 @@ impl Driver {
 
     /// Passes the deltas of this burst to the store.
     pub(super) async fn append_batch(&mut self) {
-        let Some(storage) = self.storage.clone() else { return self.batch.discard() };
+        if !self.has_store() {
+            return self.batch.discard();
+        }
         while let Some(records) = self.batch.pop(&self.node) {
             for record in records {
                 // Only a guard can make this fail.
-                let _ = self.append(&*storage, record, None).await;
+                let _ = self.append(record, None).await;
             }
         }
     }
 
     /// Passes the changes with guards to the store.
     pub(super) async fn append_guarded(&mut self) {
-        let Some(storage) = self.storage.clone() else { return };
         for doc in self.write_ahead.take_unsent() {
             let Some(guard) = self.write_ahead.guard(&doc) else { continue };
-            let seen = self.follower.as_ref().map_or(0, |follower| follower.last_commit(&doc));
+            let seen = self.store.follower().map_or(0, |follower| follower.last_commit(&doc));
             let guard = Box::new(Guard { seen, ..guard.clone() });
             let appended = match self.write_ahead.guarded_record(&self.node, &doc) {
-                Some(record) => self.append(&*storage, record, Some(guard)).await,
+                Some(record) => self.append(record, Some(guard)).await,
                 None => Err(Violation::Conflict),
             };
             if let Err(violation) = appended {
@@ -94,23 +99,23 @@ impl Driver {
     }
 
     /// Passes a delta to the store. See [`Storage::append`].
-    async fn append(
-        &mut self,
-        storage: &dyn Storage,
-        mut record: Record,
-        guard: Option<Box<Guard>>,
-    ) -> Result<(), Violation> {
+    async fn append(&mut self, mut record: Record, guard: Option<Box<Guard>>) -> Result<(), Violation> {
         let doc = self.node.doc(&record.doc).or_else(|| self.write_ahead.doc(&record.doc));
         self.stamper.stamp(&mut record, doc.and_then(Document::authors));
-        let Some(follower) = &mut self.follower else { return storage.append(record, guard).await };
-        follower.append(record, guard).await;
+        match &mut self.store {
+            LaneStore::Memory => {}
+            LaneStore::Embedded { store, .. } => Storage::append(&*store, record, guard).await?,
+            LaneStore::Shared { follower, .. } => follower.append(record, guard).await,
+        }
         Ok(())
     }
 
     /// Repairs what the embedded store has found damaged. Everything that the node has output must be with the store.
     pub(super) async fn repair_store(&mut self) {
+        let LaneStore::Embedded { store, rewrites, .. } = &mut self.store else { return };
         // An offloaded document comes back by itself. An evicted one is loaded now, which quarantines it.
-        for doc in self.repair.rewrite_suspects(&self.node).await {
+        let absent = rewrites.rewrite_suspects(&self.node, store, self.lane).await;
+        for doc in absent {
             self.node.ensure(&doc);
             self.handle_outputs();
         }
@@ -118,7 +123,7 @@ impl Driver {
 
     /// Handles the commits and the failure that the embedded store has reported.
     pub(super) fn handle_durable(&mut self) {
-        let Some(store) = &self.store else { return };
+        let Some(store) = self.store.embedded() else { return };
         let now = self.now();
         let has_just_failed = store.state.take_failure(self.lane);
         for (doc, version) in store.state.take_durable(self.lane) {
@@ -135,7 +140,7 @@ impl Driver {
         self.emit(Event::Durable { doc: doc.clone(), version: version.clone() });
         self.finish_write_ahead(now, doc, &version);
         self.mark_durable(now, doc, version);
-        self.repair.check_restored(&mut self.node, doc);
+        self.repair.check_restored(&mut self.node, self.store.embedded(), doc);
     }
 
     pub(super) fn mark_durable(&mut self, now: Millis, doc: &DocId, version: VersionVector) {
@@ -198,10 +203,11 @@ impl Driver {
 
     /// Ends the wait of all changes if the store has failed.
     fn fail_write_ahead(&mut self, now: Millis) {
-        let Some(storage) = self.storage.clone() else { return };
-        let Some(reason) = storage.failure() else { return };
+        let Some(reason) = self.store.failure() else { return };
         for (waiting, is_unsent) in self.write_ahead.take_all() {
-            self.end_write_ahead(now, waiting.fail(is_unsent, &*storage, &reason));
+            let Some(storage) = self.store.storage() else { return };
+            let outcome = waiting.fail(is_unsent, storage, &reason);
+            self.end_write_ahead(now, outcome);
         }
     }
 

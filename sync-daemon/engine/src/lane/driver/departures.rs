@@ -8,7 +8,7 @@ use crdt::sync::{LinkId, Millis};
 
 use super::Node;
 use super::membership::daemon_links;
-use super::shared::LinkHolds;
+use super::store::LaneStore;
 
 /// The longest time that a link is kept. The client was sent no acknowledgement for what is dropped then.
 const MAX_LINGER: Millis = 60_000;
@@ -23,9 +23,9 @@ impl Departures {
     }
 
     /// Keeps the link of an accepted connection that has ended, if that is necessary. Returns whether it is kept.
-    pub(super) fn keep(&mut self, now: Millis, node: &Node, holds: &LinkHolds, link: LinkId) -> bool {
+    pub(super) fn keep(&mut self, now: Millis, node: &Node, store: &LaneStore, link: LinkId) -> bool {
         // A daemon keeps what it has sent, and sends it again.
-        let is_kept = has_unfinished_input(node, holds, link) && !daemon_links(node).any(|id| id == link);
+        let is_kept = has_unfinished_input(node, store, link) && !daemon_links(node).any(|id| id == link);
         if is_kept {
             self.0.insert(link, now.saturating_add(MAX_LINGER));
         }
@@ -33,9 +33,9 @@ impl Departures {
     }
 
     /// Takes the links that need not be kept any longer.
-    pub(super) fn take_finished(&mut self, now: Millis, node: &Node, holds: &LinkHolds) -> Vec<LinkId> {
+    pub(super) fn take_finished(&mut self, now: Millis, node: &Node, store: &LaneStore) -> Vec<LinkId> {
         let over =
-            self.0.iter().filter(|(link, at)| **at <= now || !has_unfinished_input(node, holds, **link));
+            self.0.iter().filter(|(link, at)| **at <= now || !has_unfinished_input(node, store, **link));
         let over = Vec::from_iter(over.map(|(link, _)| *link));
         for link in &over {
             self.0.remove(link);
@@ -44,6 +44,6 @@ impl Departures {
     }
 }
 
-fn has_unfinished_input(node: &Node, holds: &LinkHolds, link: LinkId) -> bool {
-    holds.has_waiting_messages(link) || node.has_undecided_deltas(link)
+fn has_unfinished_input(node: &Node, store: &LaneStore, link: LinkId) -> bool {
+    store.has_waiting_messages(link) || node.has_undecided_deltas(link)
 }

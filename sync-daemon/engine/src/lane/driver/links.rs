@@ -7,7 +7,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::shared::Admission;
 use super::silence::Verdict;
-use super::{Driver, Node};
+use super::{Driver, LaneStore, Node};
 use crate::access::link::LinkAccess;
 use crate::event::Event;
 
@@ -28,9 +28,9 @@ impl Driver {
             // The lane may have to stay silent. Its Hello would otherwise share a message with the digest.
             self.connections.transmit_now(now, &mut self.node, link);
         }
-        if let Some(follower) = &mut self.follower {
+        if let LaneStore::Shared { follower, holds } = &mut self.store {
             let Some(access) = self.connections.access(link) else { return };
-            bytes = match self.holds.admit(follower, self.node.config(), access, link, bytes, queued) {
+            bytes = match holds.admit(follower, self.node.config(), access, link, bytes, queued) {
                 Admission::Now(bytes) => bytes,
                 Admission::Later => return,
                 Admission::TooManyDocuments => {
@@ -55,9 +55,9 @@ impl Driver {
         let now = self.now();
         self.silences.links().for_each(|link| self.connections.mark_ready(link));
         for link in self.connections.ready() {
-            let is_lost = |doc: &DocId| self.repair.is_lost(&self.node, self.follower.as_deref(), doc);
+            let is_lost = |doc: &DocId| self.store.is_lost(&self.node, doc);
             let awaits_digest =
-                || self.connections.has_only_greeted(link) || self.holds.has_waiting_messages(link);
+                || self.connections.has_only_greeted(link) || self.store.has_waiting_messages(link);
             match self.silences.review(&self.node, link, is_lost, awaits_digest) {
                 Verdict::Send => {}
                 Verdict::StaySilent => self.connections.mute(link),
@@ -70,14 +70,14 @@ impl Driver {
     /// Handles the end of a connection.
     pub(super) fn handle_departure(&mut self, now: Millis, link: LinkId) {
         let is_accepted = self.connections.dialed(link) == Some(false);
-        if !(is_accepted && self.departures.keep(now, &self.node, &self.holds, link)) {
+        if !(is_accepted && self.departures.keep(now, &self.node, &self.store, link)) {
             self.end_link(now, link);
         }
     }
 
     /// Ends the links that need not be kept any longer.
     pub(super) fn finish_departures(&mut self, now: Millis) {
-        for link in self.departures.take_finished(now, &self.node, &self.holds) {
+        for link in self.departures.take_finished(now, &self.node, &self.store) {
             self.end_link(now, link);
         }
     }
@@ -105,8 +105,8 @@ impl Driver {
         let now = self.now();
         self.silences.remove(link);
         self.lag.remove_link(now, link);
-        if let Some(follower) = &mut self.follower {
-            self.holds.release(now, follower, link);
+        if let LaneStore::Shared { follower, holds } = &mut self.store {
+            holds.release(now, follower, link);
         }
         self.waiters.mark_all_changed();
         if self.connections.remove(link) {

@@ -112,7 +112,7 @@ impl Driver {
     /// Tells the store about the forgotten documents. This must precede their new deltas.
     pub(super) async fn append_forgotten(&mut self) {
         for doc in std::mem::take(&mut self.local.forgotten) {
-            if let Some(store) = &self.store {
+            if let Some(store) = self.store.embedded() {
                 store.forget(doc).await;
             }
         }

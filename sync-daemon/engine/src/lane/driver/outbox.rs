@@ -20,7 +20,7 @@ pub(crate) struct Outbox {
     /// The changes that have not been sent to the store yet, and when to send them.
     unsaved: SortedMap<DocId, OutboxState>,
     flush_at: Option<Millis>,
-    store: Option<Store>,
+    is_saved: bool,
 }
 
 impl Outbox {
@@ -32,8 +32,8 @@ impl Outbox {
     }
 
     /// Has the changes from now on saved in the embedded store, if there is one.
-    pub(super) fn saved_to(self, store: Option<Store>) -> Self {
-        Outbox { store, ..self }
+    pub(super) fn saved_if(self, is_saved: bool) -> Self {
+        Outbox { is_saved, ..self }
     }
 
     /// When the unsaved changes are due to be sent to the store.
@@ -91,16 +91,16 @@ impl Outbox {
 
     fn update(&mut self, clock: Clock, doc: &DocId, update: impl Fn(&mut OutboxState)) {
         update(self.state.entry(doc.clone()).or_default());
-        if self.store.is_some() {
+        if self.is_saved {
             update(self.unsaved.entry(doc.clone()).or_default());
             self.flush_at.get_or_insert_with(|| clock.now() + FLUSH_DELAY);
         }
     }
 
     /// Sends the unsaved changes to the store.
-    pub(super) async fn flush(&mut self) {
+    pub(super) async fn flush(&mut self, store: Option<&Store>) {
         self.flush_at = None;
-        let Some(store) = &self.store else { return };
+        let Some(store) = store else { return };
         for (doc, state) in std::mem::take(&mut self.unsaved) {
             store.append_outbox(doc, &state).await;
         }

@@ -10,8 +10,8 @@ use sync_daemon_store::internal::throttle::warn_throttled;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-use super::Driver;
 use super::id_users::{Context, IdTracker};
+use super::{Driver, LaneStore};
 use crate::authors;
 use crate::authors::uses::IdUse;
 use crate::event::Event;
@@ -20,7 +20,7 @@ impl Driver {
     pub(super) fn handle_outputs(&mut self) {
         while let Some(broadcast) = self.node.poll_broadcast() {
             let own = self.node.config().id;
-            let copies = self.store.as_ref().map(|store| store.state.copies());
+            let copies = self.store.embedded().map(|store| store.state.copies());
             let is_beacon = copies.is_some_and(|copies| copies.receive(Instant::now(), own, &broadcast));
             self.relay_broadcast(&broadcast);
             if !is_beacon {
@@ -96,7 +96,9 @@ impl Driver {
             Output::Hello { .. } => self.waiters.mark_all_changed(),
             Output::InStep { .. } => {
                 self.waiters.mark_all_changed();
-                self.repair.mark_in_sync();
+                if let LaneStore::Embedded { rewrites, .. } = &mut self.store {
+                    rewrites.mark_in_sync();
+                }
             }
             _ => {}
         }
@@ -128,7 +130,9 @@ impl Driver {
                 // The tombstone is still in this turn's batch, so the store gets the copy first.
                 if let Some(content) = self.node.take_dropped(&doc) {
                     self.dropped_copies.keep(&doc, content);
-                    self.has_unsaved_copy = true;
+                    if let LaneStore::Embedded { has_unsaved_copy, .. } = &mut self.store {
+                        *has_unsaved_copy = true;
+                    }
                 }
                 self.suspects.iter().for_each(|suspects| suspects.add(&doc));
                 if reserved::is_reserved(doc.as_str()) {
@@ -167,7 +171,7 @@ impl Driver {
             if !is_device {
                 self.membership.mark_daemon_linked();
             }
-            if let Some(store) = &self.store {
+            if let Some(store) = self.store.embedded() {
                 store.state.copies().mark_linked(self.node.config().id, peer.id);
             }
         }
@@ -193,7 +197,7 @@ impl Driver {
     }
 
     fn relay_broadcast(&mut self, broadcast: &Broadcast) {
-        if let Some(follower) = &mut self.follower {
+        if let Some(follower) = self.store.follower_mut() {
             follower.relay(broadcast);
         }
     }
@@ -223,7 +227,7 @@ impl Driver {
     }
 
     pub(super) fn id_tracker(&mut self) -> (&mut IdTracker, Context<'_>) {
-        let Driver { ids, node, connections, membership, follower, .. } = self;
-        (ids, Context { node, connections, membership, follower: follower.as_deref_mut() })
+        let Driver { ids, node, connections, membership, store, .. } = self;
+        (ids, Context { node, connections, membership, follower: store.follower_mut() })
     }
 }

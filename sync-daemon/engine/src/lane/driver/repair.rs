@@ -10,43 +10,16 @@ use sync_daemon_store::internal::storage::Record;
 
 use super::Node;
 use super::membership::daemon_links;
-use super::shared::Follower;
 
 /// The damage that a lane is repairing.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Repair {
-    lane: usize,
-    /// The embedded store.
-    store: Option<Store>,
     /// Documents that could not be loaded, with the number of this peer's own events in each. Local edits are
     /// refused until those events are back, because a new event would otherwise reuse one of their ids.
     own_events: SortedMap<DocId, u64>,
-    /// Documents that compaction could not read, with the reasons, until they are in memory or in quarantine.
-    suspects: SortedMap<DocId, String>,
-    /// Whether a link has come into step since the last check.
-    is_in_sync: bool,
 }
 
 impl Repair {
-    pub(super) fn new(lane: usize, store: Option<Store>) -> Self {
-        // A lane that wants no documents has caught up without any link.
-        Repair { lane, store, own_events: SortedMap::new(), suspects: SortedMap::new(), is_in_sync: true }
-    }
-
-    pub(super) fn mark_in_sync(&mut self) {
-        self.is_in_sync = true;
-    }
-
-    /// Whether all of a document's earlier content is missing because its stored copy is damaged. Such a
-    /// document must not be served as if it did not exist, or as if it had only the edits made since.
-    pub(super) fn is_lost(&self, node: &Node, follower: Option<&Follower>, doc: &DocId) -> bool {
-        let nothing = VersionVector::new();
-        let version = node.version(doc).unwrap_or(&nothing);
-        node.kind(doc) != Some(Kind::DELETED)
-            && (self.store.as_ref().is_some_and(|store| store.state.health().is_lost(doc, version))
-                || follower.is_some_and(|follower| follower.is_wholly_damaged(node, doc)))
-    }
-
     /// Records that a document could not be read, before the node drops it.
     pub(super) fn mark_unreadable(&mut self, node: &Node, doc: &DocId) {
         let own = own_events(node, doc);
@@ -56,7 +29,7 @@ impl Repair {
 
     /// Ends the quarantine of a document once everything that it lost is durable again, and allows edits to it as soon as that
     /// is safe.
-    pub(super) fn check_restored(&mut self, node: &mut Node, doc: &DocId) {
+    pub(super) fn check_restored(&mut self, node: &mut Node, store: Option<&Store>, doc: &DocId) {
         let author = node.author_of(doc);
         if self.own_events.get(doc).is_some_and(|had| own_events(node, doc) >= *had) && node.allow_edits(doc)
         {
@@ -65,18 +38,36 @@ impl Repair {
                 held.set_author(author);
             }
         }
-        if let Some(store) = self.store.as_ref().filter(|store| store.state.health().has_damage())
+        if let Some(store) = store.filter(|store| store.state.health().has_damage())
             && let (Some(kind), Some(durable)) = (node.kind(doc), node.durable(doc))
         {
             store.state.health().release_if_restored(doc, kind, durable);
         }
     }
+}
+
+/// The part of a repair that only the embedded store needs.
+pub(super) struct Rewrites {
+    /// Documents that compaction could not read, with the reasons, until they are in memory or in quarantine.
+    suspects: SortedMap<DocId, String>,
+    /// Whether a link has come into step since the last check.
+    is_in_sync: bool,
+}
+
+impl Rewrites {
+    pub(super) fn new() -> Self {
+        // A lane that wants no documents has caught up without any link.
+        Rewrites { suspects: SortedMap::new(), is_in_sync: true }
+    }
+
+    pub(super) fn mark_in_sync(&mut self) {
+        self.is_in_sync = true;
+    }
 
     /// Stores documents again that are damaged on disk but intact in memory, and tells the store when the lane has caught up.
     /// Returns the suspects that are not in memory.
-    pub(super) async fn rewrite_suspects(&mut self, node: &Node) -> Vec<DocId> {
-        let Some(store) = &self.store else { return Vec::new() };
-        self.suspects.extend(store.state.take_suspects(self.lane));
+    pub(super) async fn rewrite_suspects(&mut self, node: &Node, store: &Store, lane: usize) -> Vec<DocId> {
+        self.suspects.extend(store.state.take_suspects(lane));
         for (doc, why) in std::mem::take(&mut self.suspects) {
             match (node.kind(&doc), node.doc(&doc)) {
                 (None | Some(Kind::DELETED), _) => {}
@@ -88,7 +79,7 @@ impl Repair {
             }
         }
         if std::mem::take(&mut self.is_in_sync) && store.state.health().has_damage() && is_caught_up(node) {
-            store.mark_caught_up(self.lane).await;
+            store.mark_caught_up(lane).await;
         }
         self.suspects.keys().cloned().collect()
     }

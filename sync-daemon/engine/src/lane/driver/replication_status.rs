@@ -40,7 +40,7 @@ impl Driver {
 
     /// Whether a document's earlier content is missing because its stored copy is damaged.
     pub fn is_lost(&self, doc: &DocId) -> bool {
-        self.repair.is_lost(&self.node, self.follower.as_deref(), doc)
+        self.store.is_lost(&self.node, doc)
     }
 
     /// The version of a document, with its heads if it is in memory.
@@ -70,8 +70,7 @@ impl Driver {
 
     /// Whether these events are on the disk or never will be, as the store has failed.
     pub fn is_decided(&self, doc: &DocId, version: &VersionVector) -> bool {
-        self.is_saved(doc, version)
-            || self.storage.as_ref().is_some_and(|storage| storage.failure().is_some())
+        self.is_saved(doc, version) || self.store.failure().is_some()
     }
 
     /// Whether no daemon carries an app's document or, if it is `written` here, accepts edits to it.

@@ -21,7 +21,7 @@ use sync_daemon_store::internal::storage::shared::{
 use tokio::sync::oneshot;
 
 use super::offload::After;
-use super::{Command, Driver};
+use super::{Command, Driver, LaneStore};
 use crate::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 pub(super) use follower::Follower;
 use follower::{Commits, Effect, Losses, Unreadable};
@@ -30,7 +30,7 @@ pub(super) use links::{Admission, LinkHolds};
 impl Driver {
     /// Handles a command now if its document is followed, and otherwise once it is.
     pub(super) fn follow_then(&mut self, now: Millis, doc: DocId, command: Command) {
-        let ready = match self.follower.as_mut().filter(|_| self.node.config().carries(&doc)) {
+        let ready = match self.store.follower_mut().filter(|_| self.node.config().carries(&doc)) {
             Some(follower) => follower.admit(now, doc, command),
             None => Some(command),
         };
@@ -39,7 +39,7 @@ impl Driver {
 
     /// Replies once the node has everything that the store has of a document now.
     pub(crate) fn refresh(&mut self, now: Millis, doc: &DocId, reply: oneshot::Sender<()>) {
-        match &mut self.follower {
+        match self.store.follower_mut() {
             Some(follower) => follower.refresh(now, doc, reply),
             None => drop(reply.send(())),
         }
@@ -47,12 +47,12 @@ impl Driver {
 
     /// Whether the node knows of commits to a document that it has not applied, or has applied out of order.
     pub fn lacks_commits(&self, doc: &DocId) -> bool {
-        self.follower.as_ref().is_some_and(|follower| follower.has_gap(doc))
+        self.store.follower().is_some_and(|follower| follower.has_gap(doc))
     }
 
     /// Handles what the store and the bus have reported, and the follower's timers.
     pub(super) fn handle_reports(&mut self, now: Millis) {
-        let Some(follower) = &mut self.follower else { return };
+        let Some(follower) = self.store.follower_mut() else { return };
         // In this order, no report is of a later generation than the lane.
         let reports = follower.mailbox().take();
         let is_new = follower.follow_generation(now, &self.node);
@@ -67,14 +67,14 @@ impl Driver {
                 self.handle_earlier_report(now, report);
             }
         }
-        let Some(follower) = &mut self.follower else { return };
+        let Some(follower) = self.store.follower_mut() else { return };
         let is_awaited = |doc: &DocId| self.waiters.has_any(doc) || self.waiting_for_load.contains_key(doc);
         follower.handle_timeout(now, &mut self.node, &self.quotas, &is_awaited);
     }
 
     /// Publishes this turn's presence and broadcasts, and starts the queries that have become necessary.
     pub(super) fn flush_follower(&mut self) {
-        if let Some(follower) = &mut self.follower {
+        if let Some(follower) = self.store.follower_mut() {
             follower.flush(self.clock.now(), &mut self.node);
         }
     }
@@ -95,7 +95,7 @@ impl Driver {
     }
 
     fn handle_report(&mut self, now: Millis, report: Report) {
-        let Some(follower) = &mut self.follower else { return };
+        let LaneStore::Shared { follower, holds } = &mut self.store else { return };
         match report {
             Report::Heard(signal) => self.handle_signal(now, signal),
             Report::Durable(doc, update) => {
@@ -128,14 +128,15 @@ impl Driver {
                 self.mend(damaged);
             }
             Report::Unlisted(prefix, reason) => {
-                self.refuse_links(self.holds.users_of_prefix(&prefix), &reason)
+                let links = holds.users_of_prefix(&prefix);
+                self.refuse_links(links, &reason);
             }
             Report::Heads(heads) => {
                 heads.into_iter().for_each(|(doc, head)| self.receive_update(now, &doc, head))
             }
             Report::Listed(prefix, horizon) => {
                 follower.finish_listing(prefix, horizon);
-                self.holds.resume(now, follower, &mut self.node);
+                holds.resume(now, follower, &mut self.node);
             }
             Report::Changed(prefixes, page) => follower.finish_check(&prefixes, page),
             Report::Loaded(doc, Ok(loaded)) => self.handle_loaded(now, doc, loaded),
@@ -151,7 +152,7 @@ impl Driver {
 
     fn handle_signal(&mut self, now: Millis, signal: Signal) {
         // A folder's channel also carries documents that nobody follows here.
-        let hears = |doc: &DocId| self.follower.as_ref().is_some_and(|follower| follower.hears(doc));
+        let hears = |doc: &DocId| self.store.follower().is_some_and(|follower| follower.hears(doc));
         match signal {
             Signal::Committed(doc, update) if hears(&doc) => self.receive_update(now, &doc, update),
             Signal::Presence(presence) if hears(&presence.doc) => {
@@ -178,24 +179,25 @@ impl Driver {
         failed: Vec<(DocId, Failure)>,
     ) {
         for (doc, failure) in failed {
-            if let Some(unreadable) = self.follower.as_mut().and_then(|it| it.fail_fetch(now, &doc, failure))
+            if let Some(unreadable) =
+                self.store.follower_mut().and_then(|it| it.fail_fetch(now, &doc, failure))
             {
                 self.refuse_links_of(&doc, unreadable);
             }
         }
-        let Some(follower) = &mut self.follower else { return };
+        let Some(follower) = self.store.follower_mut() else { return };
         let commands = follower.finish_fetch(now, wants, found);
         for want in wants {
             self.apply_updates(now, &want.doc);
         }
         commands.into_iter().for_each(|command| self.handle_command(command));
-        if let Some(follower) = &self.follower {
-            self.holds.resume(now, follower, &mut self.node);
+        if let LaneStore::Shared { follower, holds } = &mut self.store {
+            holds.resume(now, follower, &mut self.node);
         }
     }
 
     fn handle_loaded(&mut self, now: Millis, doc: DocId, loaded: Loaded) {
-        let Some(follower) = &mut self.follower else { return };
+        let Some(follower) = self.store.follower_mut() else { return };
         let Losses { has_lost, has_new_damage } = follower.finish_load(&self.node, &doc, &loaded);
         if has_new_damage {
             self.renew_author();
@@ -213,19 +215,21 @@ impl Driver {
     /// Closes the links that use a document which cannot be read. A link that only has its prefix may not need it, and is
     /// closed only once.
     fn refuse_links_of(&mut self, doc: &DocId, Unreadable { reason, is_news }: Unreadable) {
-        self.refuse_links(self.holds.users_of(doc, is_news), &reason);
+        let LaneStore::Shared { holds, .. } = &self.store else { return };
+        let links = holds.users_of(doc, is_news);
+        self.refuse_links(links, &reason);
     }
 
     /// During an outage, links stay open for their other documents.
     fn refuse_links(&mut self, links: Vec<LinkId>, reason: &str) {
-        if self.follower.as_ref().is_some_and(|follower| !follower.has_outage()) {
+        if self.store.follower().is_some_and(|follower| !follower.has_outage()) {
             let reason = format!("the database has failed: {reason}");
             links.into_iter().for_each(|link| self.send_away(link, &reason));
         }
     }
 
     fn receive_update(&mut self, now: Millis, doc: &DocId, update: Update) {
-        if let Some(follower) = self.follower.as_mut().filter(|_| self.node.config().carries(doc)) {
+        if let Some(follower) = self.store.follower_mut().filter(|_| self.node.config().carries(doc)) {
             follower.receive(doc, update);
             self.apply_updates(now, doc);
         }
@@ -236,7 +240,7 @@ impl Driver {
         if !self.settle_doubt(now, doc) {
             return;
         }
-        while let Some(follower) = &mut self.follower
+        while let Some(follower) = self.store.follower_mut()
             && let Some(Commits { kind, version, effect }) = follower.next_commits(now, &self.node, doc)
         {
             self.quotas.record_existing(doc);

@@ -4,25 +4,19 @@
 //! It also finds the Yjs documents that consist mostly of deleted content which nothing keeps. Only a lane can tell that,
 //! because a small delta may delete a large value. The lane erases its copy, and has the store compact the document.
 
-use std::sync::Arc;
-
 use crdt::doc::AnyDoc;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::embedded::Store;
 use sync_daemon_store::internal::storage::policy::Policy;
-use sync_daemon_store::internal::storage::shared::SharedStore;
 
-use super::Node;
 use super::offload::{After, Job};
+use super::{LaneStore, Node};
 use crate::event::{Event, Events};
 use crate::quota::Quotas;
 
 pub(super) struct Trimmer {
     policy: Policy,
-    store: Option<Store>,
-    shared: Option<Arc<dyn SharedStore>>,
     quotas: Quotas,
     events: Events,
     /// The documents that have changed, and have not been looked at since.
@@ -32,14 +26,8 @@ pub(super) struct Trimmer {
 }
 
 impl Trimmer {
-    pub(super) fn new(
-        policy: Policy,
-        store: Option<Store>,
-        shared: Option<Arc<dyn SharedStore>>,
-        quotas: Quotas,
-        events: Events,
-    ) -> Self {
-        Trimmer { policy, store, shared, quotas, events, changed: SortedSet::new(), erased: SortedMap::new() }
+    pub(super) fn new(policy: Policy, quotas: Quotas, events: Events) -> Self {
+        Trimmer { policy, quotas, events, changed: SortedSet::new(), erased: SortedMap::new() }
     }
 
     /// Notes a change, which may have left deleted content behind.
@@ -54,13 +42,18 @@ impl Trimmer {
     }
 
     /// Looks at a changed document. If it has much garbage, returns the version up to which the caller has to trim it.
-    pub(super) fn find_garbage(&mut self, node: &Node, doc: &DocId) -> Option<VersionVector> {
+    pub(super) fn find_garbage(
+        &mut self,
+        node: &Node,
+        store: &LaneStore,
+        doc: &DocId,
+    ) -> Option<VersionVector> {
         if node.doc(doc).is_none() && node.is_in_use(doc) {
             self.changed.insert(doc.clone()); // it is offloaded, and its return starts another turn
             return None;
         }
         let version = node.version(doc).filter(|_| node.doc(doc).is_some_and(has_much_garbage))?;
-        if self.store.is_some() || self.shared.is_some() {
+        if store.storage().is_some() {
             self.erased.insert(doc.clone(), version.clone());
         }
         Some(version.clone())
@@ -71,7 +64,7 @@ impl Trimmer {
     }
 
     /// Has the store compact the documents whose erased versions have become durable.
-    pub(super) fn request_compactions(&mut self, node: &Node) {
+    pub(super) fn request_compactions(&mut self, node: &Node, store: &LaneStore) {
         self.erased.retain(|doc, version| {
             // A deletion has replaced the document and its version.
             if node.kind(doc) == Some(Kind::DELETED) {
@@ -79,8 +72,7 @@ impl Trimmer {
             }
             let is_waiting = node.durable(doc).is_some_and(|durable| !durable.covers(version));
             if !is_waiting {
-                self.store.iter().for_each(|store| store.state.request_compaction(doc.clone()));
-                self.shared.iter().for_each(|store| store.request_compaction(doc.clone()));
+                store.request_compaction(doc.clone());
             }
             is_waiting
         });

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::membership::is_only_readable;
 use super::offload::{After, Edit, Finished, Job, Refuse};
-use super::{Command, Driver, Publish, Work};
+use super::{Command, Driver, LaneStore, Publish, Work};
 use crate::lane::OFFLOAD_EVENTS;
 
 /// A document that takes this much memory is large, however few events it has.
@@ -38,11 +38,11 @@ impl Driver {
 
     /// Asks the store to read a document.
     pub(super) fn load(&mut self, doc: DocId) {
-        if let Some(follower) = &mut self.follower {
+        if let Some(follower) = self.store.follower_mut() {
             return follower.load(doc);
         }
         let commands = self.commands.clone();
-        let Some(store) = &self.store else { return };
+        let Some(store) = self.store.embedded() else { return };
         // A deletion may have replaced the document since the node asked for it, and not be stored yet.
         let expected = self.node.durable(&doc).filter(|_| self.node.kind(&doc) != Some(Kind::DELETED));
         let told = store.read_at_least(doc.clone(), expected.cloned().unwrap_or_default());
@@ -72,7 +72,7 @@ impl Driver {
 
     /// Does the work that waited for a document which is now in memory.
     pub(super) fn resume_waiting(&mut self, now: Millis, doc: DocId) {
-        self.repair.check_restored(&mut self.node, &doc);
+        self.repair.check_restored(&mut self.node, self.store.embedded(), &doc);
         self.apply_updates(now, &doc);
         for work in self.waiting_for_load.remove(&doc).unwrap_or_default() {
             self.work_on(now, doc.clone(), work);
@@ -185,9 +185,10 @@ impl Driver {
     }
 
     fn read_stored(&mut self, doc: DocId) -> Option<oneshot::Receiver<Read>> {
-        match &mut self.follower {
-            Some(follower) => Some(follower.read(doc)),
-            None => self.store.as_ref().map(|store| store.read(doc)),
+        match &mut self.store {
+            LaneStore::Memory => None,
+            LaneStore::Embedded { store, .. } => Some(store.read(doc)),
+            LaneStore::Shared { follower, .. } => Some(follower.read(doc)),
         }
     }
 
@@ -235,7 +236,7 @@ impl Driver {
     /// Erases in memory what is garbage, and what the embedded store has trimmed. Has the store drop its garbage.
     pub(super) fn handle_trimmed(&mut self, now: Millis) {
         for doc in self.trimmer.take_changed() {
-            if let Some(version) = self.trimmer.find_garbage(&self.node, &doc) {
+            if let Some(version) = self.trimmer.find_garbage(&self.node, &self.store, &doc) {
                 self.trim(now, doc, version, None);
             }
         }
@@ -244,8 +245,8 @@ impl Driver {
             self.work_on(now, doc, Box::new(move |driver, now| driver.run_job(now, &id, true, job)));
         }
         self.trimmer.compact_when_durable(self.large_values.take_shrunk());
-        self.trimmer.request_compactions(&self.node);
-        let trimmed = self.store.as_ref().map(|store| store.state.take_trimmed(self.lane));
+        self.trimmer.request_compactions(&self.node, &self.store);
+        let trimmed = self.store.embedded().map(|store| store.state.take_trimmed(self.lane));
         for (doc, trim) in trimmed.unwrap_or_default() {
             if trim.has_dead_marks {
                 let (id, before) = (doc.clone(), trim.before.clone());

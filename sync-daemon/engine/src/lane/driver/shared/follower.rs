@@ -155,8 +155,12 @@ impl Follower {
         }
     }
 
-    pub(in crate::lane::driver) fn mailbox(&self) -> Arc<Mailbox> {
-        Arc::clone(&self.mailbox)
+    pub(in crate::lane::driver) fn store(&self) -> &dyn SharedStore {
+        &*self.store
+    }
+
+    pub(in crate::lane::driver) fn mailbox(&self) -> &Mailbox {
+        &self.mailbox
     }
 
     pub(in crate::lane::driver) fn deadline(&self) -> Millis {

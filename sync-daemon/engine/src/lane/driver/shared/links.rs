@@ -21,7 +21,7 @@ pub(in crate::lane::driver) enum Admission {
     TooManyDocuments,
 }
 
-/// What the links of a lane use of a shared store. With any other store it stays empty.
+/// What the links of a lane use of a shared store.
 #[derive(Default)]
 pub(in crate::lane::driver) struct LinkHolds {
     held: SortedMap<LinkId, Held>,

@@ -13,8 +13,8 @@ use sync_daemon_store::internal::storage::Violation;
 use tokio::time::{Instant, timeout};
 
 use super::working_set::Stored;
-use crate::lane::driver::Driver;
 use crate::lane::driver::write_ahead::Resend;
+use crate::lane::driver::{Driver, LaneStore};
 
 /// How long a stopping lane waits for the store, and how often it looks at its timers meanwhile.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
@@ -40,7 +40,7 @@ impl Driver {
     /// Starts again with a document that the node has dropped, because it could not take back a refused edit without
     /// commits that a shared store has lost. Its clients may still have those.
     pub(in crate::lane::driver) fn follow_again(&mut self, now: Millis, doc: &DocId) {
-        let Some(follower) = &mut self.follower else { return };
+        let Some(follower) = self.store.follower_mut() else { return };
         follower.mark_dropped(now, doc);
         self.restart_links_of(doc);
         self.renew_author();
@@ -49,14 +49,15 @@ impl Driver {
 
     /// Closes the links that may have been told of events which a document is about to lose. No frame takes that back.
     pub(super) fn restart_links_of(&mut self, doc: &DocId) {
+        let LaneStore::Shared { holds, .. } = &self.store else { return };
         let reason = format!("the database has lost edits of {doc}; connect again to send them");
-        for link in self.holds.users_of(doc, true) {
+        for link in holds.users_of(doc, true) {
             self.send_away(link, &reason);
         }
     }
 
     fn is_doubted(&self, doc: &DocId) -> bool {
-        self.follower.as_ref().is_some_and(|follower| follower.is_doubted(doc))
+        self.store.follower().is_some_and(|follower| follower.is_doubted(doc))
     }
 
     /// Compares a doubted document with the store, if both are at hand. Returns whether it is free of doubt.
@@ -64,7 +65,7 @@ impl Driver {
         if !self.is_doubted(doc) {
             return true;
         }
-        let Some(stored) = self.follower.as_ref().and_then(|follower| follower.stored(doc)) else {
+        let Some(stored) = self.store.follower().and_then(|follower| follower.stored(doc)) else {
             return false;
         };
         // The version from which to store. There is none if the stored document replaces the one here.
@@ -81,7 +82,7 @@ impl Driver {
         // The deltas of this turn must not be queued after the one that includes them.
         self.handle_outputs();
         if self.node.doc(doc).is_some() {
-            if let (Some(follower), Some(base)) = (&mut self.follower, base) {
+            if let (Some(follower), Some(base)) = (self.store.follower_mut(), base) {
                 follower.store_again(&mut self.node, &mut self.batch, doc, &base, has_lost);
             }
         } else if !self.node.is_in_use(doc) {
@@ -95,7 +96,7 @@ impl Driver {
         if has_lost {
             tracing::error!(%doc, "the database has lost commits; what this daemon and its clients hold is stored again");
         }
-        if let Some(follower) = &mut self.follower {
+        if let Some(follower) = self.store.follower_mut() {
             follower.settle(doc);
         }
         true
@@ -112,7 +113,7 @@ impl Driver {
     ) -> bool {
         match self.write_ahead.resend(&self.node, &mut self.batch, doc, base) {
             Resend::Queued => {
-                if let Some(follower) = &mut self.follower
+                if let Some(follower) = self.store.follower_mut()
                     && follower.adopt_if_known(&self.node, doc, &stored)
                 {
                     self.mark_durable(now, doc, stored.version);
@@ -130,7 +131,7 @@ impl Driver {
     pub(super) fn mend(&mut self, damaged: Vec<(DocId, VersionVector)>) {
         // As above, the deltas of this turn go first.
         self.handle_outputs();
-        let Some(follower) = &mut self.follower else { return };
+        let Some(follower) = self.store.follower_mut() else { return };
         for (doc, readable) in damaged {
             follower.mend(&mut self.node, &mut self.batch, doc, &readable);
         }
@@ -138,21 +139,20 @@ impl Driver {
 
     /// Waits briefly until the store has all edits, because only the lane can queue them again in a new generation.
     pub(in crate::lane::driver) async fn finish_storing(&mut self) {
-        let Some(mailbox) = self.follower.as_ref().map(|follower| follower.mailbox()) else { return };
         let deadline = Instant::now() + STOP_WITHIN;
         while Instant::now() < deadline
-            && let Some(follower) = &mut self.follower
+            && let Some(follower) = self.store.follower_mut()
         {
             let awaited = follower.unsettled(&self.node);
             if awaited.is_empty() {
                 break;
             }
             follower.read_back(&self.node, awaited);
-            let _ = timeout(STOP_TICK, mailbox.arrived()).await;
+            let _ = timeout(STOP_TICK, self.store.reported(self.lane)).await;
             self.handle_reports(self.now());
             self.flush().await;
         }
-        if let Some(follower) = &self.follower {
+        if let Some(follower) = self.store.follower() {
             follower.close(&self.node);
         }
     }
