@@ -2,12 +2,14 @@
 
 #[doc(no_inline)]
 pub use crdt_core::internal::{apply_as_peer, sorted};
-#[cfg(feature = "serde")]
-#[doc(no_inline)]
-pub use crdt_doc::internal::{BLOCK_ID_ATTRIBUTES, Passage, diff_lines, match_passages};
 #[cfg(feature = "doc")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumber, ShownNode};
+#[cfg(feature = "serde")]
+#[doc(no_inline)]
+pub use crdt_doc::internal::{
+    ID_FIELDS, Passage, WEAK_ID_FIELD, block_id, diff_lines, find_copied, match_passages,
+};
 #[cfg(feature = "json")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{Outline, Runs, Splice};

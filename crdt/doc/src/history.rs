@@ -13,6 +13,8 @@
 //! | `initial.rs` | divides a step between the parts of its initial content |
 //! | `exchange.rs` | sends and receives steps with deltas |
 //! | `timeline.rs` | remembers the patches of replayed steps, for diffs |
+//! | `backup.rs` | rebuilds a document as it was before a failed transaction; needs no steps |
+//! | `rebase.rs` | finds the unsent edits of a replica behind the garbage collection horizon; needs no steps |
 
 pub(crate) mod backup;
 pub(crate) mod exchange;

@@ -31,6 +31,7 @@ mod hosting;
 pub mod internal;
 mod matching;
 mod merge;
+#[cfg(feature = "serde")]
 mod reconcile;
 mod state;
 pub mod text;
@@ -62,10 +63,12 @@ pub use changes::undo::UndoOptions;
 pub use graph::derived::is_derived_id;
 pub use history::HistoryError;
 pub use history::rebase::{RebasedChange, RebasedEdit};
-pub use merge::buffer::{BufferError, Delivery, DeltaBuffer};
-pub use reconcile::diff_text;
 #[cfg(feature = "serde")]
-pub use reconcile::{ElementMatch, Excerpt, Shape, match_elements, match_elements_by};
+pub use matching::elements::{ElementMatch, match_elements, match_elements_by};
+pub use matching::text::diff_text;
+pub use merge::buffer::{BufferError, Delivery, DeltaBuffer};
+#[cfg(feature = "serde")]
+pub use reconcile::{Excerpt, Shape};
 pub use state::marks::Expand;
 #[cfg(feature = "serde")]
 pub use value::convert::{ValueError, ValueErrorKind};

@@ -11,6 +11,7 @@
 //! | `screen.rs` | keeps a client's delta from changing events that are here already |
 //! | `contradiction.rs` | finds out whether two documents have different events under the same ids |
 //! | `run_index.rs` | finds the runs of a delta's events in which a text was edited |
+//! | `buffer.rs` | holds deltas that arrive before the events that they depend on |
 //! | `clock_skew.rs` | holds back events whose timestamps are too far in the future |
 
 pub(crate) mod buffer;

@@ -5,11 +5,11 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `nodes.rs` | the table in which each container is a numbered node |
+//! | `nodes.rs` | the table in which each container is a numbered node, and their moves to other lists and keys |
 //! | `container.rs` | `Container`, an enum of all container types |
+//! | `leaf.rs` | the behaviour of registers, counters, flags, sets and logs, and how to add such a type |
 //! | `generation.rs` | the generations of deleted and replaced keys |
 //! | `list.rs` | where the elements of a list were moved |
-//! | `moves.rs` | where containers were moved to other lists and keys |
 //! | `tree.rs` | the positions in a movable tree |
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `removals.rs` | the removal log |
@@ -19,7 +19,6 @@
 //! |---|---|
 //! | `lookup.rs`, `names.rs` | finds what is at a path, and the current names of keys |
 //! | `values.rs`, `pointers.rs` | reads it as plain data, and by JSON pointer |
-//! | `routes.rs` | translates between where a moved container is stored and where it is shown |
 //! | `plain.rs` | finds the plain value from which a text, counter, flag or set continues |
 //! | `initial.rs` | finds the initial content that other content supersedes |
 //! | `authorship.rs` | finds the events that wrote a value |
@@ -31,6 +30,7 @@ pub(crate) mod container;
 pub(crate) mod gc;
 pub(crate) mod generation;
 pub(crate) mod initial;
+pub(crate) mod leaf;
 pub(crate) mod list;
 mod lookup;
 pub(crate) mod marks;

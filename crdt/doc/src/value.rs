@@ -20,9 +20,6 @@ use crdt_core::tree::NodeId;
 
 use crate::value::pointer::segments;
 
-/// The fields that identify an element if no key is named. The first that both lists have is taken.
-pub(crate) const ID_FIELDS: [&str; 7] = ["id", "_id", "ID", "Id", "uuid", "guid", "key"];
-
 /// A plain value.
 ///
 /// Scalars are totally ordered, including floats (by [`f64::total_cmp`]; all NaNs are one value), so they can be

@@ -13,7 +13,7 @@
 //! | `marks.rs` | the rich-text methods of `TextMut` |
 //! | `anchored.rs` | the edits at exact places among deleted characters that blocks need |
 //! | `existence.rs` | what `delete`, a replacement and the `create_` methods write |
-//! | `moves.rs`, `guests.rs` | what a move to another list or key writes, and how other edits treat the moved records |
+//! | `moves.rs`, `moves/` | the moves to other lists and keys, and how other edits treat the moved records |
 //! | `conversion.rs` | how a text, counter, flag or set continues from a plain value |
 //! | `derived.rs` | how events that several replicas share join a transaction |
 //! | `withdrawal.rs` | how initial content gives way to other content |
@@ -57,6 +57,7 @@ use crate::changes::undo::inverse::{Inverse, Write};
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
+use crate::state::leaf::LeafWrite;
 use crate::state::nodes::{Bounds, NodeIdx, NodeRef, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::Scalar;
@@ -268,7 +269,7 @@ impl<'a> Place<'a> {
     #[inline]
     pub(crate) fn depth(&self) -> usize {
         let stored = self.nodes().upwards(self.node).count();
-        // A record that has moved up is still stored further down, where `guests.rs` leaves room for its content.
+        // A record that has moved up is still stored further down, where `moves/guests.rs` leaves room for its content.
         if self.nodes().has_moves() && stored < Doc::MAX_DEPTH {
             self.nodes().shown_depth(self.node)
         } else {
@@ -469,7 +470,7 @@ impl Edit<'_> {
 
 impl Place<'_> {
     /// Writes a max or min register on behalf of an undo or a rebase.
-    fn put_extreme(&mut self, value: Scalar) {
+    pub(super) fn put_extreme(&mut self, value: Scalar) {
         let retraction = self.retraction();
         let before = self.container().and_then(|container| Inverse::rewrite(container, &self.path()));
         let last = self.state().next_event(0);
@@ -480,11 +481,8 @@ impl Place<'_> {
         }
     }
 
-    /// Writes a last-writer-wins register. Undo and rebase also use it for max and min registers.
+    /// Writes a last-writer-wins register.
     pub(crate) fn put(&mut self, value: Scalar) {
-        if !self.is(ContainerType::Register) {
-            return self.put_extreme(value);
-        }
         let now = self.stamp;
         // The zero timestamp marks a write that is not meant to win any conflict.
         if now != Hlc::ZERO {
@@ -506,7 +504,7 @@ impl Place<'_> {
                 Some(Container::Values(register)) => register.iter().next().cloned(),
                 _ => None,
             };
-            Some(Inverse::Offer { path: place.path(), value: before })
+            Some(Inverse::Leaf(place.path(), LeafWrite::Offer(before)))
         });
         self.mutate(|container, cx| {
             if let Container::Values(register) = container {
@@ -527,8 +525,8 @@ impl Place<'_> {
     pub(crate) fn member(&mut self, member: Scalar, put_in: bool) {
         self.undoable(|place| {
             let was_in = place.container().is_some_and(|set| set.has_member(&member));
-            let (path, member) = (place.path(), member.clone());
-            (was_in != put_in).then_some(Inverse::Member { path, member, put_in: was_in })
+            let write = LeafWrite::Member { member: member.clone(), put_in: was_in };
+            (was_in != put_in).then(|| Inverse::Leaf(place.path(), write))
         });
         if let Some((recorder, state)) = self.doc.recording() {
             recorder.set(Subject::of(state, self.node), &[&member]);
@@ -544,20 +542,10 @@ impl Place<'_> {
 
     pub(crate) fn flag(&mut self, enable: bool) {
         self.undoable(|place| {
-            let was = match place.container() {
-                Some(Container::Flag(flag)) => flag.is_enabled(),
-                Some(Container::DwFlag(flag)) => flag.is_enabled(),
-                _ => false,
-            };
-            (was != enable).then_some(Inverse::Flag { path: place.path(), enable: was })
+            let was = place.container().is_some_and(Container::shows);
+            (was != enable).then(|| Inverse::Leaf(place.path(), LeafWrite::Flag(was)))
         });
-        self.mutate(|container, cx| match container {
-            Container::Flag(flag) if enable => flag.enable(cx),
-            Container::Flag(flag) => flag.disable(cx),
-            Container::DwFlag(flag) if enable => flag.enable(cx),
-            Container::DwFlag(flag) => flag.disable(cx),
-            _ => {}
-        });
+        self.mutate(|container, cx| container.set_flag(enable, cx));
     }
 
     pub(crate) fn append(&mut self, entry: Scalar) {
@@ -582,16 +570,9 @@ impl Place<'_> {
     fn retraction(&self) -> Inverse {
         Inverse::Retract { path: self.path(), event: self.state().next_event(1) }
     }
-}
 
-impl Place<'_> {
     pub(crate) fn put_unrecorded(&mut self, value: Scalar) {
-        self.mutate(|container, cx| match (container, value) {
-            (Container::Register(register), value) => register.set(value, cx),
-            (Container::Max(register), Scalar::Int(n)) => register.set(n, cx),
-            (Container::Min(register), Scalar::Int(n)) => register.set(n, cx),
-            _ => {}
-        });
+        self.mutate(|container, cx| container.put(value, cx));
     }
 
     /// Records where nodes of this tree are before they are moved.

@@ -21,6 +21,7 @@ use crate::changes::undo::{Step, UndoLog, UndoOptions};
 use crate::state::container::Container;
 use crate::state::gc::is_expired;
 use crate::state::generation::Generation;
+use crate::state::leaf::LeafWrite;
 use crate::state::path::{ContainerType, Key, Path};
 use crate::text::Text;
 use characters::{delete, insert};
@@ -288,9 +289,20 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             }
             place.into_text().put_marks(marks);
         }),
-        Inverse::Put { path, value } => with_place(tx, &path, ids, |mut place| match value {
-            Some(value) => place.put(value),
-            None => place.clear(),
+        Inverse::Clear { path } => with_place(tx, &path, ids, |mut place| place.clear()),
+        // A rebase repeats a write as it was made, while an undo spares what others have written.
+        Inverse::Leaf(path, write) => with_place(tx, &path, ids, |mut place| match write {
+            LeafWrite::Put(value) => place.put(value),
+            LeafWrite::Offer(Some(value)) if ids.is_rebase() => place.offer(value),
+            LeafWrite::Offer(value) => place.revert_offer(value, ids.authors()),
+            LeafWrite::Number(n) => place.put_extreme(n.into()),
+            LeafWrite::Add(n) => place.add(n),
+            LeafWrite::Member { member, put_in } if ids.is_rebase() => place.member(member, put_in),
+            LeafWrite::Member { member, put_in } => place.revert_member(member, put_in, ids.authors()),
+            LeafWrite::Flag(enable) if ids.is_rebase() => place.flag(enable),
+            LeafWrite::Flag(enable) => place.revert_flag(enable, ids.authors()),
+            LeafWrite::Append(entry, Some(stamp)) => place.append_at(stamp, entry),
+            LeafWrite::Append(entry, None) => place.append(entry),
         }),
         // Inside a deleted record, the rest of the step does not run. Removing a field would leave a part of a value.
         Inverse::Overwrite { path, old: None, new } => {
@@ -304,17 +316,12 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             Some(old) if ids.is_rebase() => place.put(old.value),
             old => place.revert_overwrite(old, None, ids.authors()),
         }),
-        Inverse::Offer { path, value } => with_place(tx, &path, ids, |mut place| match value {
-            Some(value) if ids.is_rebase() => place.offer(value),
-            value => place.revert_offer(value, ids.authors()),
-        }),
         Inverse::Subtract { path, n, event } => {
             let mut counter = tx.place(&ids.path(&path));
             if counter.state().pointer(&counter.path()).is_some() {
                 counter.revert_addition(n, event, ids);
             }
         }
-        Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
         Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
             let Some(Container::Counter(counter)) = place.container() else { return };
             let is_own = counter.by_replica().all(|(author, _)| ids.authors().contains(&author));
@@ -322,23 +329,6 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
                 place.clear();
             }
         }),
-        Inverse::Member { path, member, put_in } => with_place(tx, &path, ids, |mut place| {
-            if ids.is_rebase() {
-                place.member(member, put_in);
-            } else {
-                place.revert_member(member, put_in, ids.authors());
-            }
-        }),
-        Inverse::Flag { path, enable } => with_place(tx, &path, ids, |mut place| {
-            if ids.is_rebase() {
-                place.flag(enable);
-            } else {
-                place.revert_flag(enable, ids.authors());
-            }
-        }),
-        Inverse::Append { path, stamp, entry } => {
-            with_place(tx, &path, ids, |mut place| place.append_at(stamp, entry));
-        }
         Inverse::Retract { path, event } => {
             with_place(tx, &path, ids, |mut place| place.retract(event));
         }

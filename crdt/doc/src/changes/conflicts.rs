@@ -5,7 +5,7 @@
 //! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
 //! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/other_type.rs` covers values that
 //! another type hides, `conflicts/resets.rs` counters that were reset twice, and `conflicts/initial.rs` superseded
-//! initial content. `conflicts/moves.rs` covers moves to other lists and keys.
+//! initial content. `moves/conflicts.rs` covers moves to other lists and keys.
 //! `conflicts/contested.rs` finds those of one change.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
@@ -26,8 +26,7 @@ mod resets;
 use std::ops::Range;
 
 use crdt_core::context::DotRanges;
-use crdt_core::dots::{DotSet, DotStore, RemovalLog};
-use crdt_core::flag::DwFlag;
+use crdt_core::dots::{DotSet, RemovalLog};
 use crdt_core::internal::Parent;
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
@@ -172,20 +171,21 @@ impl ConflictFinder<'_> {
             Container::Counter(counter) => {
                 self.reset_conflict(path, counter, new_events).into_iter().collect()
             }
-            Container::DwFlag(flag) => self
-                .remove_wins_conflict(path, &flag.0, [true, false].map(Scalar::from), new_events)
-                .into_iter()
-                .collect(),
             Container::RwSet(set) => {
-                let values = |member: &Scalar| [member.clone(), Scalar::Null];
-                let met = |(member, is_in): (&Scalar, &DwFlag)| {
-                    self.remove_wins_conflict(path, &is_in.0, values(member), new_events)
+                let met = |member: &Scalar, votes| {
+                    self.remove_wins_conflict(path, votes, [member.clone(), Scalar::Null], new_events)
                 };
-                let Some(events) = new_events else { return set.0.iter().filter_map(met).collect() };
+                let Some(events) = new_events else {
+                    return set.0.iter().filter_map(|(member, is_in)| met(member, &is_in.0)).collect();
+                };
                 let members = set.0.find(events.iter_ranges(), |dot| events.contains(dot));
-                members.into_iter().filter_map(|member| met((member, set.0.get(member)?))).collect()
+                members.into_iter().filter_map(|member| met(member, &set.0.get(member)?.0)).collect()
             }
-            _ => Vec::new(),
+            _ => {
+                let Some(votes) = container.votes(None) else { return Vec::new() };
+                let values = [true, false].map(Scalar::from);
+                self.remove_wins_conflict(path, votes, values, new_events).into_iter().collect()
+            }
         }
     }
 
@@ -393,18 +393,16 @@ impl ConflictFinder<'_> {
     /// What an event wrote, as far as it is shown.
     fn shown_of(&self, event: Dot) -> Option<(Path, Scalar)> {
         let (path, container) = self.leaf_of(event)?;
+        let winner = |members: Vec<_>| container.winners(members).into_iter().find(|(dot, _)| *dot == event);
         let value = match container {
             Container::Flag(flag) => Scalar::from(flag.is_enabled()),
             Container::Set(set) => set.member_of(event)?.clone(),
             Container::Counter(counter) => Scalar::from(counter.get()),
             Container::Values(register) => register.candidates().find(|(dot, _)| *dot == event)?.1.clone(),
-            container => {
-                let members = match container {
-                    Container::RwSet(set) => set.0.find(core::iter::once(event.into()), |dot| dot == event),
-                    _ => Vec::new(),
-                };
-                shown_by(container, members.into_iter()).into_iter().find(|(dot, _)| *dot == event)?.1
+            Container::RwSet(set) => {
+                winner(set.0.find(core::iter::once(event.into()), |dot| dot == event))?.1
             }
+            _ => winner(Vec::new())?.1,
         };
         Some((path, value))
     }
@@ -414,31 +412,7 @@ impl ConflictFinder<'_> {
 fn may_have_rivals(node: NodeRef<'_>) -> bool {
     match node.ty() {
         ContainerType::Register => node.container().is_some_and(|register| register.only_event().is_none()),
-        ty => matches!(ty, ContainerType::Counter | ContainerType::DwFlag | ContainerType::RwSet),
-    }
-}
-
-/// The visible values of a container with their events, for types in which one value can hide another.
-/// Of a set, only `members` are looked at.
-fn shown_by<'a>(container: &Container, members: impl Iterator<Item = &'a Scalar>) -> Vec<(Dot, Scalar)> {
-    let best = |all: &mut dyn Iterator<Item = (Dot, &i64)>, best: Option<&i64>| {
-        all.filter(|(_, n)| Some(*n) == best).map(|(dot, n)| (dot, Scalar::from(*n))).collect()
-    };
-    let added = |(added, removed): &(DotSet, DotSet), value: &Scalar| {
-        let dots = added.iter().filter(|_| removed.is_bottom());
-        dots.map(|(dot, ())| (dot, value.clone())).collect::<Vec<_>>()
-    };
-    match container {
-        Container::Register(register) => {
-            register.latest().map(|(dot, _, value)| (dot, value.clone())).into_iter().collect()
-        }
-        Container::Max(register) => best(&mut register.candidates(), register.get()),
-        Container::Min(register) => best(&mut register.candidates(), register.get()),
-        Container::DwFlag(flag) => added(&flag.0, &true.into()),
-        Container::RwSet(set) => {
-            members.filter_map(|member| Some(added(&set.0.get(member)?.0, member))).flatten().collect()
-        }
-        _ => Vec::new(),
+        ty => ty == ContainerType::Counter || ty.is_remove_wins(),
     }
 }
 

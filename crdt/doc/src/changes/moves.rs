@@ -1,5 +1,5 @@
 //! The inverses, patches and conflicts of [moves to other lists and keys](crate::state::nodes::moves).
 
-pub(crate) mod conflicts;
+mod conflicts;
 pub(crate) mod inverse;
-pub(crate) mod recording;
+pub(super) mod recording;

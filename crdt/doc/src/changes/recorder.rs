@@ -10,7 +10,7 @@
 //! | `list_diff.rs`, `set_diff.rs`, `tree_diff.rs`, `marks_diff.rs` | compute the patches of lists and logs, sets, trees, and marks |
 //! | `set_values.rs` | turns the splices of a set into its whole value |
 //! | `visibility.rs`, `before.rs` | adjust the patches where a name now shows a container of another type |
-//! | `moves.rs` | records the containers that move to other lists and keys |
+//! | `changes/moves/recording.rs` | records the containers that move to other lists and keys |
 //! | `deleted_keys.rs` | reports a deleted or replaced key by its whole new value |
 
 mod before;
@@ -104,7 +104,7 @@ pub(crate) struct Subject<'a> {
     /// If a snapshot replaces a document, this is in the old state and `node` is in the new one.
     pub(crate) old: View<'a>,
     /// The nodes that `old` is among.
-    nodes: &'a Nodes,
+    pub(super) nodes: &'a Nodes,
 }
 
 impl<'a> Subject<'a> {

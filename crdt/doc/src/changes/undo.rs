@@ -4,7 +4,8 @@
 //! undo restores gets new ids, so `ids.rs` maps the ids in older inverses to the current ones. `shared.rs` finds
 //! the records that a step has to leave alone, and `removed_fields.rs` the fields. `conversions.rs` moves inverses between
 //! steps, and `draft.rs` between documents. `field.rs` has the texts and counters of deleted records.
-//! `subject.rs` ties a manager to its document. `api/undo.rs` runs the inverses.
+//! `subject.rs` ties a manager to its document. `changes/moves/inverse.rs` has the inverses of moves.
+//! `api/undo.rs` runs the inverses.
 
 mod conversions;
 mod draft;

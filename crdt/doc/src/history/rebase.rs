@@ -19,6 +19,7 @@ use crate::changes::undo::inverse::{Existence, Inverse};
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::gc::can_reference;
+use crate::state::leaf::LeafWrite;
 use crate::state::marks::{Index, Mark, MarkEntry, Placed};
 use crate::state::nodes::NodeRef;
 use crate::state::path::{ContainerType, Key, Name, Path};
@@ -264,113 +265,32 @@ impl Finder<'_> {
         if self.empty_container(path, written) {
             return;
         }
-        let own = || path.clone();
+        let ours = self.stale.container(path.keys()).unwrap_or(&Container::Empty);
+        let mut theirs = self.onto.container(path.keys()).unwrap_or(&Container::Empty);
         let mut now = self.onto.value_of(path);
-        if self.was_reset(path)
+        if ours.was_reset(theirs, self.stale.version())
             && let Some(gone) = now.take()
         {
-            self.note(path, RebasedChange::Removed(gone), Inverse::Put { path: own(), value: None });
+            self.note(path, RebasedChange::Removed(gone), Inverse::Clear { path: path.clone() });
+            theirs = &Container::Empty;
         }
-        match written {
-            Container::Register(register) => {
-                if let Some(value) = register.get().cloned() {
-                    let what = RebasedChange::Put { value: Value::Scalar(value.clone()), now };
-                    self.note(path, what, Inverse::Put { path: own(), value: Some(value) });
-                }
-            }
-            Container::Values(register) => {
-                for value in register.iter().cloned().collect::<Vec<_>>() {
-                    let what = RebasedChange::Put { value: Value::Scalar(value.clone()), now: now.clone() };
-                    self.note(path, what, Inverse::Offer { path: own(), value: Some(value) });
-                }
-            }
-            Container::Set(set) => {
-                for member in set.iter().cloned().collect::<Vec<_>>() {
-                    self.member(path, member, true);
-                }
-            }
-            Container::Counter(counter) => {
-                let n = match self.onto.container(path.keys()) {
-                    Some(Container::Counter(now)) => counter.more_than(now),
-                    _ => counter.get(),
-                };
-                if n != 0 {
-                    self.note(path, RebasedChange::Counted(n), Inverse::Add { path: own(), n });
-                }
-            }
-            Container::Flag(flag) => {
-                let enable = flag.is_enabled();
-                self.note(path, RebasedChange::Flagged(enable), Inverse::Flag { path: own(), enable });
-            }
-            Container::DwFlag(_) => {
-                let enabled = |state: &State| matches!(state.container(path.keys()), Some(Container::DwFlag(flag)) if flag.is_enabled());
-                let enable = enabled(self.stale);
-                if enable || enabled(self.onto) {
-                    self.note(path, RebasedChange::Flagged(enable), Inverse::Flag { path: own(), enable });
-                }
-            }
-            Container::RwSet(written) => {
-                let has = |state: &State, member: &Scalar| matches!(state.container(path.keys()), Some(Container::RwSet(set)) if set.contains(member));
-                for (member, _) in written.0.iter() {
-                    let put_in = has(self.stale, member);
-                    if put_in || has(self.onto, member) {
-                        self.member(path, member.clone(), put_in);
-                    }
-                }
-            }
-            Container::Max(register) => self.number(path, register.get(), now, i64::gt),
-            Container::Min(register) => self.number(path, register.get(), now, i64::lt),
-            Container::Log(log) => {
-                for (stamp, _, entry) in log.stamped() {
-                    let what = RebasedChange::Appended(entry.clone().into());
-                    self.note(path, what, Inverse::Append { path: own(), stamp, entry: entry.clone() });
-                }
-            }
-            Container::Empty
-            | Container::List(_)
-            | Container::Map(_)
-            | Container::Present(_)
-            | Container::Tree(_)
-            | Container::Marks(_)
-            | Container::EmptyList(_)
-            | Container::EmptyMap(_)
-            | Container::Generation(_)
-            | Container::Moves(_)
-            | Container::Deleted(_) => {}
-        }
+        written.replay(ours, theirs, &mut |write| self.note_write(path, write, now.as_ref()));
     }
 
-    /// Whether a log, max register or min register was removed and then written again. If so, `onto` still
-    /// has content that this replica had seen and discarded.
-    fn was_reset(&self, path: &Path) -> bool {
-        let seen = |dot: Dot| self.stale.version().contains(dot);
-        match (self.stale.container(path.keys()), self.onto.container(path.keys())) {
-            (Some(Container::Log(here)), Some(Container::Log(still))) => {
-                still.stamped().any(|(_, dot, _)| seen(dot) && here.get(dot).is_none())
-            }
-            (Some(Container::Max(here)), Some(Container::Max(still))) => {
-                still.candidates().any(|(dot, n)| seen(dot) && here.get().is_some_and(|here| here < n))
-            }
-            (Some(Container::Min(here)), Some(Container::Min(still))) => {
-                still.candidates().any(|(dot, n)| seen(dot) && here.get().is_some_and(|here| here > n))
-            }
-            _ => false,
-        }
-    }
-
-    /// Adds an edit for a max or min register, if its number beats the one in `onto`.
-    fn number(&mut self, path: &Path, n: Option<&i64>, now: Option<Value>, beyond: fn(&i64, &i64) -> bool) {
-        let best = now.as_ref().and_then(Value::as_i64);
-        if let Some(n) = n.filter(|n| best.is_none_or(|best| beyond(n, &best))) {
-            let what = RebasedChange::Put { value: Value::from(*n), now };
-            self.note(path, what, Inverse::Put { path: path.clone(), value: Some(Scalar::Int(*n)) });
-        }
-    }
-
-    fn member(&mut self, path: &Path, member: Scalar, put_in: bool) {
-        let value = Value::Scalar(member.clone());
-        let what = if put_in { RebasedChange::Added(value) } else { RebasedChange::Taken(value) };
-        self.note(path, what, Inverse::Member { path: path.clone(), member, put_in });
+    /// Adds the edit that makes a write to a leaf, which shows `now` in `onto`.
+    fn note_write(&mut self, path: &Path, write: LeafWrite, now: Option<&Value>) {
+        let put = |value: Scalar| RebasedChange::Put { value: value.into(), now: now.cloned() };
+        let what = match write.clone() {
+            LeafWrite::Put(value) => put(value),
+            LeafWrite::Offer(value) => put(value.into()),
+            LeafWrite::Number(n) => put(n.into()),
+            LeafWrite::Add(n) => RebasedChange::Counted(n),
+            LeafWrite::Member { member, put_in: true } => RebasedChange::Added(member.into()),
+            LeafWrite::Member { member, put_in: false } => RebasedChange::Taken(member.into()),
+            LeafWrite::Flag(enable) => RebasedChange::Flagged(enable),
+            LeafWrite::Append(entry, _) => RebasedChange::Appended(entry.into()),
+        };
+        self.note(path, what, Inverse::Leaf(path.clone(), write));
     }
 
     /// Finds the unsent removals below `path`. `still` is the removed content that `onto` still has.
@@ -395,16 +315,17 @@ impl Finder<'_> {
     fn removal(&mut self, path: &Path, still: &Container) {
         let here = self.stale.container(path.keys());
         if let Container::Set(set) = still {
-            let here = |member: &Scalar| matches!(here, Some(Container::Set(set)) if set.contains(member));
-            let gone: Vec<Scalar> = set.iter().filter(|member| !here(member)).cloned().collect();
-            gone.into_iter().for_each(|member| self.member(path, member, false));
+            for member in set.iter().filter(|member| !here.is_some_and(|here| here.has_member(member))) {
+                self.note_write(path, LeafWrite::Member { member: member.clone(), put_in: false }, None);
+            }
         } else if let (Container::RwSet(set), Some(Container::RwSet(here))) = (still, here) {
             // Members that were removed by name are found by that; these were removed with the key.
-            let gone = set.iter().filter(|member| here.0.get(member).is_none());
-            gone.for_each(|member| self.member(path, member.clone(), false));
+            for member in set.iter().filter(|member| here.0.get(member).is_none()) {
+                self.note_write(path, LeafWrite::Member { member: member.clone(), put_in: false }, None);
+            }
         } else if here.is_none() && self.stale.pointer(path).is_some() {
             let value = self.onto.value_of(path).unwrap_or_else(|| Scalar::Null.into());
-            self.note(path, RebasedChange::Removed(value), Inverse::Put { path: path.clone(), value: None });
+            self.note(path, RebasedChange::Removed(value), Inverse::Clear { path: path.clone() });
         }
     }
 

@@ -53,20 +53,21 @@ pub(crate) fn hunks(old: &[u64], new: &[u64]) -> Vec<Hunk> {
     hunks
 }
 
-/// The indexes of a longest subsequence whose items strictly ascend. `O(n log n)`.
-pub(crate) fn longest_ascending(items: &[usize]) -> Vec<usize> {
+/// A longest subsequence of the pairs whose first items strictly ascend. `O(n log n)`.
+pub(crate) fn longest_ascending(pairs: &[(usize, usize)]) -> Vec<(usize, usize)> {
     // `ends[n]` is the index of the least item that ends a subsequence of `n + 1` items.
-    let (mut ends, mut previous) = (Vec::<usize>::new(), Vec::with_capacity(items.len()));
-    for (index, item) in items.iter().enumerate() {
-        let length = ends.partition_point(|end| items[*end] < *item);
+    let (mut ends, mut previous) = (Vec::<usize>::new(), Vec::with_capacity(pairs.len()));
+    for (index, (item, _)) in pairs.iter().enumerate() {
+        let length = ends.partition_point(|end| pairs[*end].0 < *item);
         previous.push(ends[..length].last().copied());
         match ends.get_mut(length) {
             Some(end) => *end = index,
             None => ends.push(index),
         }
     }
-    let mut indexes: Vec<usize> =
-        std::iter::successors(ends.last().copied(), |index| previous[*index]).collect();
-    indexes.reverse();
-    indexes
+    let backwards = std::iter::successors(ends.last().copied(), |index| previous[*index]);
+    let mut kept = Vec::with_capacity(ends.len());
+    kept.extend(backwards.map(|index| pairs[index]));
+    kept.reverse();
+    kept
 }

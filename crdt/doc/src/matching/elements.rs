@@ -24,12 +24,12 @@ use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedMap;
 
 use super::diff::{hunks, longest_ascending};
-use super::identity::{Identity, Ids};
+use super::identity::{Identity, Ids, is_read_from};
 use super::likeness::{Clue, Profile, Rank};
 use crate::value::Value;
 use crate::value::convert::node::{ListKind, Node};
 
-pub use passages::{BLOCK_ID_ATTRIBUTES, Passage, match_passages};
+pub use passages::{Passage, match_passages};
 
 /// For each new element, the index of the old element that it continues.
 pub(crate) type Sources = Vec<Option<usize>>;
@@ -108,6 +108,28 @@ pub(crate) fn sources(old: &[Value], new: &[Node], kind: &ListKind) -> Sources {
         matcher.by_assignment();
     }
     matcher.sources
+}
+
+/// The indices of the old elements, `len` in all, that no new one continues.
+pub(crate) fn dropped(sources: &[Option<usize>], len: usize) -> impl Iterator<Item = usize> + use<> {
+    let mut is_dropped = vec![true; len];
+    for from in sources.iter().flatten() {
+        is_dropped[*from] = false;
+    }
+    (0..len).filter(move |from| is_dropped[*from])
+}
+
+/// For each element that was read, the index of the stored one. They differ if the type sorts, as a set does.
+pub(crate) fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Option<Vec<usize>> {
+    let has_same_len = stored.len() == before.len();
+    if has_same_len && before.iter().zip(stored).all(|(before, stored)| is_read_from(before, stored)) {
+        return Some((0..stored.len()).collect());
+    }
+    // A member of a set that has gained defaults is still the stored one.
+    let kind = if let ListKind::Unordered(None) = kind { &ListKind::Sequence } else { kind };
+    let sources = sources(stored, before, kind);
+    let mut free = dropped(&sources, stored.len()).filter(|_| has_same_len);
+    sources.into_iter().map(|source| source.or_else(|| free.next())).collect()
 }
 
 /// The sides of the arrays that hold something for both lists.
@@ -378,9 +400,10 @@ fn candidates(elements: &Unmatched, clues: &dyn Fn(usize, usize) -> Vec<Clue>) -
 /// For each new element, whether it can stay where it is. These elements form a longest increasing subsequence
 /// of the sources, so the others take the fewest moves.
 pub(crate) fn staying(sources: &[Option<usize>]) -> Vec<bool> {
-    let (indexes, old): (Vec<usize>, Vec<usize>) =
-        sources.iter().enumerate().filter_map(|(index, source)| Some((index, (*source)?))).unzip();
+    let pairs = sources.iter().enumerate().filter_map(|(to, source)| Some(((*source)?, to)));
     let mut stays = vec![false; sources.len()];
-    longest_ascending(&old).into_iter().for_each(|nth| stays[indexes[nth]] = true);
+    for (_, to) in longest_ascending(&Vec::from_iter(pairs)) {
+        stays[to] = true;
+    }
     stays
 }

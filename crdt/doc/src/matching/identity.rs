@@ -5,8 +5,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crdt_core::internal::sorted::SortedSet;
 
-use crate::value::convert::node::Node;
-use crate::value::{ID_FIELDS, Scalar, Value};
+use super::ids::{ID_FIELDS, WEAK_ID_FIELD};
+use crate::value::convert::node::{ListKind, Node};
+use crate::value::{Scalar, Value};
 
 /// Hashes the elements of an old and a new list, so that those which stand for the same value are equal.
 pub(crate) struct Identity<'a> {
@@ -44,9 +45,8 @@ impl<'a> Identity<'a> {
         };
         let usual = |field: &str| {
             let found = ids(field);
-            // A field `key` may also be a hotkey, or the key of a song.
             let identifies =
-                |ids: &Ids| ids.iter().any(Option::is_some) && (field != "key" || is_unique(ids));
+                |ids: &Ids| ids.iter().any(Option::is_some) && (field != WEAK_ID_FIELD || is_unique(ids));
             found.iter().all(identifies).then_some(found)
         };
         let found = key.map_or_else(|| ID_FIELDS.into_iter().find_map(usual), |key| Some(ids(key)));
@@ -98,6 +98,24 @@ impl<'a> Identity<'a> {
                 hash(entries.map(|(key, entry)| (key, self.hash(entry))).collect::<Vec<_>>())
             }
         }
+    }
+}
+
+/// Whether reading `stored` can have given `read`, with defaults added and unknown keys dropped.
+pub(crate) fn is_read_from(read: &Node, stored: &Value) -> bool {
+    match (read, stored) {
+        (Node::Scalar(read, _), Value::Scalar(stored)) => {
+            read == stored || hash_scalar(read) == hash_scalar(stored)
+        }
+        (Node::Map(read, ..), Value::Map(stored)) => {
+            read.iter().all(|(key, read)| stored.get(key).is_none_or(|stored| is_read_from(read, stored)))
+        }
+        (Node::List(_, ListKind::Unordered(_) | ListKind::Set), Value::List(_)) => true,
+        (Node::List(read, _), Value::List(stored)) => {
+            read.len() == stored.len()
+                && read.iter().zip(stored).all(|(read, stored)| is_read_from(read, stored))
+        }
+        _ => read.matches(stored),
     }
 }
 

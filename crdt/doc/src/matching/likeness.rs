@@ -2,11 +2,18 @@
 
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 
+use super::Share;
 use super::identity::{Identity, hash, hash_scalar};
 use crate::value::{Scalar, Value};
 
 /// Scripts from this character on, such as Chinese, have no spaces between their words.
 const FIRST_UNSPACED: char = '\u{2e80}';
+
+/// Similar strings share more than this of the words of the shorter one. "item 1" and "item 12" do not.
+const SIMILAR_WORDS: Share = Share(1, 2);
+
+/// The most records with one value that a new record is compared with. It keeps a search fast among many equal ones.
+pub(super) const MAX_CANDIDATES: usize = 16;
 
 /// How much it says that two elements, and no others, have a value. The strongest evidence comes first.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -185,10 +192,14 @@ pub(crate) fn is_similar(a: &str, b: &str) -> bool {
         return true;
     }
     let (a, b) = (words(a), words(b));
-    2 * a.intersection(&b).count() > a.len().min(b.len())
+    SIMILAR_WORDS.is_exceeded(a.intersection(&b).count(), a.len().min(b.len()))
 }
 
 pub(crate) fn words(string: &str) -> SortedSet<u64> {
+    split_words(string).map(hash).collect()
+}
+
+pub(super) fn split_words(string: &str) -> impl Iterator<Item = &str> {
     let runs = string.split(|c: char| !c.is_alphanumeric());
-    runs.flat_map(|run| run.split_inclusive(|c| c >= FIRST_UNSPACED)).map(hash).collect()
+    runs.flat_map(|run| run.split_inclusive(|c| c >= FIRST_UNSPACED))
 }

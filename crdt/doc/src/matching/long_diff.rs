@@ -7,6 +7,7 @@
 
 use crdt_core::internal::sort::LeanSort;
 
+use super::Share;
 use super::diff::{Hunk, hunks, longest_ascending};
 
 /// The most items, old and new together, that Myers' algorithm compares.
@@ -17,6 +18,10 @@ const RUNS: [usize; 4] = [32, 12, 6, 1];
 
 /// Short runs also match by chance. They count only if there is one for this many items of the shorter side.
 const MAX_ANCHOR_DISTANCE: usize = 32;
+
+/// Two sequences repeat the same passages if more of the long runs of the shorter one are in the other too.
+/// One sentence that is written 900 times has no anchor, but a few changed words in it stay separate edits.
+const REPEATED_RUNS: Share = Share(1, 4);
 
 /// The hash and the position of some consecutive items.
 type Run = (u64, usize);
@@ -51,7 +56,7 @@ fn divide(old: &[u64], new: &[u64], part: &Hunk, runs: &[usize], found: &mut Vec
 }
 
 /// The positions of the runs of `len` items that occur once in each sequence, as far as their order is the same.
-fn anchors(old: &[u64], new: &[u64], len: usize) -> Vec<(usize, usize)> {
+pub(super) fn anchors(old: &[u64], new: &[u64], len: usize) -> Vec<(usize, usize)> {
     let mut pairs = Vec::new();
     for_each_common_run(old, new, len, |in_old, in_new| {
         // Hashes can collide.
@@ -62,15 +67,15 @@ fn anchors(old: &[u64], new: &[u64], len: usize) -> Vec<(usize, usize)> {
         }
     });
     pairs.lean_sort_unstable();
-    let at_new: Vec<usize> = pairs.iter().map(|(_, at_new)| *at_new).collect();
-    longest_ascending(&at_new).into_iter().map(|index| pairs[index]).collect()
+    let swapped = |(a, b)| (b, a);
+    let by_new: Vec<_> = pairs.into_iter().map(swapped).collect();
+    longest_ascending(&by_new).into_iter().map(swapped).collect()
 }
 
-/// Whether more than a quarter of the long runs of the shorter sequence are in the other one too.
 fn share_passages(old: &[u64], new: &[u64]) -> bool {
     let mut shared = 0;
     for_each_common_run(old, new, RUNS[0], |in_old, in_new| shared += in_old.len().min(in_new.len()));
-    4 * shared > old.len().min(new.len())
+    REPEATED_RUNS.is_exceeded(shared, old.len().min(new.len()))
 }
 
 /// Calls `f` with the occurrences of each run of `len` items that both sequences have.

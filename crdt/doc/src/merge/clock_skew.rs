@@ -9,7 +9,6 @@ use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Span};
 
 use super::diff::Diff;
 use crate::state::State;
-use crate::state::container::Container;
 use crate::state::nodes::NodeRef;
 
 /// An overwrite is stamped at least one tick after the value that it replaces, so a delta may run ahead of the
@@ -155,35 +154,6 @@ fn each_stamp(children: NodeRef<'_>, f: &mut dyn FnMut(Dot, Hlc)) {
             each_stamp(child, f);
         }
         let Some(container) = child.peek_own() else { return };
-        match &*container {
-            Container::Register(register) => register.each_stamp(f),
-            Container::Present(register) => register.each_stamp(f),
-            Container::List(list) => list.each_stamp(f),
-            Container::Moves(moves) => moves.each_stamp(f),
-            Container::Tree(tree) => tree.each_stamp(f),
-            Container::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
-            Container::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),
-            Container::Generation(register) => {
-                for (dot, generation) in register.candidates() {
-                    if let Some((stamp, _)) = generation.replacement() {
-                        f(dot, stamp);
-                    }
-                }
-            }
-            // Time decides nothing for these.
-            Container::Empty
-            | Container::Map(_)
-            | Container::Set(_)
-            | Container::Counter(_)
-            | Container::Flag(_)
-            | Container::Values(_)
-            | Container::Max(_)
-            | Container::Min(_)
-            | Container::DwFlag(_)
-            | Container::RwSet(_)
-            | Container::EmptyList(_)
-            | Container::EmptyMap(_)
-            | Container::Deleted(_) => {}
-        }
+        container.each_stamp(f);
     });
 }

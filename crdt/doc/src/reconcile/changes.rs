@@ -10,11 +10,11 @@
 use std::collections::BTreeMap;
 
 use super::defaults::{adds_up, as_plain, is_struct};
-use super::map::Entries;
-use super::moved::{Removed, Taken, id_of};
 use crate::matching::elements::{self, Sources};
-use crate::matching::identity::hash_scalar;
-use crate::value::convert::node::{Absent, Intent, ListKind, MapKind, Node};
+use crate::matching::identity::is_read_from;
+use crate::matching::ids::changed_id;
+use crate::matching::removed::{Removed, Taken};
+use crate::value::convert::node::{Absent, Entries, Intent, ListKind, MapKind, Node};
 use crate::value::{Scalar, Value};
 
 /// The most unknown keys of one map that are considered as aliases.
@@ -24,8 +24,9 @@ const MAX_UNKNOWN_KEYS: usize = 64;
 const MAX_ALIASES: usize = 8;
 
 /// Which untouched fields are written in a changed map that lacks them.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Defaults {
+    #[default]
     None,
     /// Those of a new map, except lists with elements, each of which would add a writer to the document.
     Harmless,
@@ -37,8 +38,9 @@ enum Defaults {
 
 /// What is written for a field that the change has made serde skip. If it is absent, it may read as a default that
 /// is not empty.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Skipped {
+    #[default]
     Absent,
     Empty,
     Null,
@@ -53,14 +55,14 @@ pub(super) fn apply<'s>(
     has_more: &dyn Fn(&Value) -> bool,
 ) -> (Node, Vec<&'s Value>) {
     let attempt = |defaults, alias, skipped| {
-        let mut first = Attempt::new(defaults, alias, skipped, Removed::default());
+        let mut first = Attempt { defaults, alias, skipped, ..Attempt::default() };
         let node = first.changed(stored, before, after);
         let removed = Removed::new(if first.has_added { &first.removed } else { &[] }, has_more);
         if removed.is_empty() {
             return (node, first);
         }
         // A record may be added before its removal is found, so moves need a second pass.
-        let mut second = Attempt::new(defaults, alias, skipped, removed);
+        let mut second = Attempt { defaults, alias, skipped, movable: removed, ..Attempt::default() };
         (second.changed(stored, before, after), second)
     };
     for skipped in [Skipped::Absent, Skipped::Empty, Skipped::Null] {
@@ -103,6 +105,7 @@ impl Skipped {
     }
 }
 
+#[derive(Default)]
 struct Attempt<'s> {
     defaults: Defaults,
     /// Which of its possible aliases a field is stored under. [`MAX_ALIASES`] stands for none.
@@ -121,21 +124,6 @@ struct Attempt<'s> {
 }
 
 impl<'s> Attempt<'s> {
-    fn new(defaults: Defaults, alias: usize, skipped: Skipped, movable: Removed<'s>) -> Self {
-        Attempt {
-            defaults,
-            alias,
-            skipped,
-            skips: false,
-            omits_defaults: false,
-            uses_aliases: false,
-            has_added: false,
-            removed: Vec::new(),
-            movable,
-            moved: Vec::new(),
-        }
-    }
-
     /// A value that the user has added, under a key or to a list. The records in it may have been moved there.
     fn added(&mut self, after: &Node, key: Option<&str>) -> Node {
         self.has_added |= after.as_scalar().is_none();
@@ -318,12 +306,10 @@ impl<'s> Attempt<'s> {
         after: &[Node],
         kind: &ListKind,
     ) -> Option<Node> {
-        let origins = origins(stored, before, kind)?;
+        let origins = elements::origins(stored, before, kind)?;
         let values: Vec<Value> = before.iter().map(Node::to_value).collect();
         let mut sources: Sources = elements::sources(&values, after, kind);
-        let mut is_gone = vec![true; before.len()];
-        sources.iter().flatten().for_each(|from| is_gone[*from] = false);
-        for from in (0..before.len()).filter(|from| is_gone[*from]) {
+        for from in elements::dropped(&sources, before.len()) {
             self.removed.push(Taken { stored: &stored[origins[from]], read: &before[from], key: None });
         }
         let mut items = Vec::with_capacity(after.len());
@@ -336,46 +322,6 @@ impl<'s> Attempt<'s> {
         }
         let is_ordered = matches!(kind, ListKind::Sequence | ListKind::Keyed(_));
         Some(Node::List(items, if is_ordered { ListKind::Matched(sources) } else { kind.clone() }))
-    }
-}
-
-/// The field whose value shows that `after` is another record than `before`. A blank id has not been assigned yet, and
-/// outside a list, `key` often names a setting.
-fn changed_id(before: &Node, after: &Node) -> Option<&'static str> {
-    let ((field, old), (other, new)) = id_of(before).zip(id_of(after))?;
-    (field == other && field != "key" && old != new && !old.is_blank()).then_some(field)
-}
-
-/// For each element that was read, the index of the stored one. They differ if the type sorts, as a set does.
-pub(super) fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Option<Vec<usize>> {
-    let has_same_len = stored.len() == before.len();
-    if has_same_len && before.iter().zip(stored).all(|(before, stored)| is_read_from(before, stored)) {
-        return Some((0..stored.len()).collect());
-    }
-    // A member of a set that has gained defaults is still the stored one.
-    let kind = if let ListKind::Unordered(None) = kind { &ListKind::Sequence } else { kind };
-    let sources = elements::sources(stored, before, kind);
-    let mut is_free = vec![has_same_len; stored.len()];
-    sources.iter().flatten().for_each(|from| is_free[*from] = false);
-    let mut free = (0..stored.len()).filter(|index| is_free[*index]);
-    sources.into_iter().map(|source| source.or_else(|| free.next())).collect()
-}
-
-/// Whether reading `stored` can have given `read`, with defaults added and unknown keys dropped.
-pub(super) fn is_read_from(read: &Node, stored: &Value) -> bool {
-    match (read, stored) {
-        (Node::Scalar(read, _), Value::Scalar(stored)) => {
-            read == stored || hash_scalar(read) == hash_scalar(stored)
-        }
-        (Node::Map(read, ..), Value::Map(stored)) => {
-            read.iter().all(|(key, read)| stored.get(key).is_none_or(|stored| is_read_from(read, stored)))
-        }
-        (Node::List(_, ListKind::Unordered(_) | ListKind::Set), Value::List(_)) => true,
-        (Node::List(read, _), Value::List(stored)) => {
-            read.len() == stored.len()
-                && read.iter().zip(stored).all(|(read, stored)| is_read_from(read, stored))
-        }
-        _ => read.matches(stored),
     }
 }
 

@@ -1,11 +1,8 @@
-//! Writes the serde default from which an update of a field continues.
+//! The serde default from which an update of a field continues.
 //!
 //! Concurrent writes of a collection, text or counter add up, so its default is written by
 //! [derived events](crate::graph::derived). It then counts once, and a part that one replica removes is removed for all.
 
-use super::map;
-use crate::api::edit::MapMut;
-use crate::value::Value;
 use crate::value::convert::node::{Absent, MapKind, Node, ScalarKind};
 
 /// Whether two copies of a default would add up.
@@ -24,26 +21,6 @@ pub(super) fn adds_up(default: &Node) -> bool {
 /// Whether a value is a struct, whose fields have defaults of their own.
 pub(super) fn is_struct(node: &Node) -> bool {
     matches!(node, Node::Map(_, absent, _) if !matches!(absent, Absent::Delete))
-}
-
-/// Writes the default that the update has read for a key that shows nothing. Returns what the key shows then.
-pub(super) fn write(map: &mut MapMut<'_>, key: &str, absent: &Absent) -> Option<Value> {
-    let Absent::Known(intent) = absent else { return None };
-    write_parts(map, key, intent.starts.get(key)?);
-    map.get(key)
-}
-
-fn write_parts(map: &mut MapMut<'_>, key: &str, default: &Node) {
-    match default {
-        Node::Map(fields, ..) if is_struct(default) => {
-            let mut inner = map.map(key);
-            fields
-                .iter()
-                .filter(|(_, field)| adds_up(field))
-                .for_each(|(key, field)| write_parts(&mut inner, key, field));
-        }
-        _ => map.0.write_default(key, &|place| map::create(&mut MapMut(place), key, &as_plain(default))),
-    }
 }
 
 /// A default with plain values in place of its texts, counters and flags. Those would merge with the ones that

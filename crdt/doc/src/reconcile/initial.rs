@@ -4,22 +4,23 @@
 //! entries. Two versions of an app therefore share the parts in which they agree, and the version of a document tells
 //! which keys have ever been given initial content.
 
+mod twins;
+
 use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
 use serde::Serialize;
 
-use super::initial_type::{container_type, has_plain_initial_value, type_note};
-use super::map::{self, Entries};
-use super::{Shape, twins};
+use super::shape::Shape;
+use super::writer::initial_type::{container_type, has_plain_initial_value, type_note};
+use super::writer::{create, leaf};
 use crate::api::doc::Doc;
 use crate::api::doc::derived::{derive, derive_in};
 use crate::api::edit::MapMut;
-use crate::changes::undo::inverse::Existence;
 use crate::graph::derived::Purpose;
 use crate::state::State;
 use crate::state::generation::Generation;
 use crate::state::initial::{InitialContent, family_of_key};
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::value::convert::node::{ListKind, Node};
+use crate::value::convert::node::{Entries, ListKind, Node};
 use crate::value::convert::serialize::to_node;
 use crate::value::convert::{ValueError, ValueErrorKind};
 
@@ -186,10 +187,10 @@ fn write(map: &mut MapMut<'_>, above: &[Key], key: &str, node: &Node) {
     match node.as_scalar() {
         // A text, counter or flag would hide the plain value that another replica has written. Its first edit makes one.
         Some(plain) if *plain != "".into() => map.put(key, plain.clone()),
-        _ => map::create(map, key, node),
+        _ => create::create(map, key, node),
     }
     // A collection stays when its initial entries have been removed.
     if matches!(node, Node::List(_, kind) if !matches!(kind, ListKind::Tuple)) {
-        Existence::Keep.run(map.0.child(Key::new(key, ContainerType::EmptyList)));
+        leaf::show_as_list_when_empty(map, key);
     }
 }

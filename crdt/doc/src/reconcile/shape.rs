@@ -1,10 +1,11 @@
 //! [`Shape`]: says which parts of a value are texts, counters, flags or sets, and how list elements are matched.
 
 use crate::matching::identity::Identity;
+use crate::matching::ids::ID_FIELDS;
 use crate::value::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::pointer::keys_of;
-use crate::value::{ID_FIELDS, Scalar, Value};
+use crate::value::{Scalar, Value};
 
 /// Says how the parts of a value are stored and merged, for [`update_with`](crate::MapMut::update_with),
 /// [`reconcile_with`](crate::MapMut::reconcile_with) and

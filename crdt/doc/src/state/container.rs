@@ -1,11 +1,7 @@
 //! [`Container`]: the CRDT stored at one path of a document. That of a map, list or tree does not include its
-//! children, which are [nodes](super::nodes) of their own.
-//!
-//! To add a container type, append it to `container_types!` in `path.rs` and to `containers!` below. The
-//! compiler then reports the matches that need a new arm.
+//! children, which are [nodes](super::nodes) of their own. What the others mean is in [`leaf`](super::leaf).
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
@@ -17,7 +13,7 @@ use crdt_core::internal::is_within;
 use crdt_core::log::Log;
 use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crdt_core::set::{AwSet, RwSet};
-use crdt_core::{Dot, VersionVector};
+use crdt_core::{Dot, Hlc, VersionVector};
 
 use super::generation::Generation;
 use super::list::List;
@@ -25,7 +21,7 @@ use super::marks::Marks;
 use super::nodes::moves::Moves;
 use super::path::ContainerType;
 use super::tree::TreeState;
-use crate::value::{Scalar, Value};
+use crate::value::Scalar;
 
 /// Declares [`Container`] and forwards its traits to each variant. A variant may give a function that
 /// replaces its [`Decode`] implementation.
@@ -51,7 +47,7 @@ macro_rules! containers {
         }
 
         impl Container {
-            fn ty(&self) -> Option<ContainerType> {
+            pub(super) fn ty(&self) -> Option<ContainerType> {
                 match self {
                     Container::Empty => None,
                     $(Container::$variant(_) => Some(ContainerType::$variant),)*
@@ -200,16 +196,6 @@ impl Container {
         }
     }
 
-    /// Whether a container without children has visible content. One that holds only tombstones has none.
-    pub(crate) fn shows(&self) -> bool {
-        match self {
-            Container::Generation(_) | Container::Deleted(_) | Container::Moves(_) => false,
-            Container::DwFlag(flag) => flag.is_enabled(),
-            Container::RwSet(set) => !set.is_empty(),
-            container => !container.is_bottom(),
-        }
-    }
-
     /// The event of a last-writer-wins register that has exactly one value.
     #[inline]
     pub(crate) fn only_event(&self) -> Option<Dot> {
@@ -255,15 +241,6 @@ impl Container {
         }
     }
 
-    /// Whether the container is a set with this member.
-    pub(crate) fn has_member(&self, member: &Scalar) -> bool {
-        match self {
-            Container::Set(set) => set.contains(member),
-            Container::RwSet(set) => set.contains(member),
-            _ => false,
-        }
-    }
-
     /// The container as a list, if it is one.
     pub(crate) fn list(&self) -> Option<&List> {
         match self {
@@ -304,32 +281,33 @@ impl Container {
         }
     }
 
-    /// The content as plain data; `None` if nothing is visible or the container has children.
-    pub(crate) fn leaf(&self) -> Option<Value> {
-        let plain = |scalar: &Scalar| Value::Scalar(scalar.clone());
+    /// Calls `f` with the event and timestamp of each write that time orders, including those that lost a conflict.
+    #[inline]
+    pub(crate) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
         match self {
-            Container::Register(register) => register.get().map(plain),
-            Container::Empty
-            | Container::List(_)
-            | Container::Map(_)
-            | Container::Present(_)
-            | Container::Tree(_)
-            | Container::Marks(_)
-            | Container::Generation(_)
-            | Container::Deleted(_)
-            | Container::Moves(_) => None,
-            _ if !self.shows() => None,
-            Container::Set(set) => Some(Value::List(set.iter().map(plain).collect())),
-            Container::Counter(counter) => Some(Value::from(counter.get())),
-            Container::Flag(flag) => Some(Value::from(flag.is_enabled())),
-            Container::Values(register) => Some(Value::List(register.iter().map(plain).collect())),
-            Container::Max(register) => register.get().copied().map(Value::from),
-            Container::Min(register) => register.get().copied().map(Value::from),
-            Container::DwFlag(flag) => Some(Value::from(flag.is_enabled())),
-            Container::RwSet(set) => Some(Value::List(set.iter().map(plain).collect())),
-            Container::Log(log) => Some(Value::List(log.iter().map(plain).collect())),
-            Container::EmptyList(_) => Some(Value::List(Vec::new())),
-            Container::EmptyMap(_) => Some(Value::Map(BTreeMap::new())),
+            Container::Register(register) => register.each_stamp(f),
+            Container::Present(register) => register.each_stamp(f),
+            Container::List(list) => list.each_stamp(f),
+            Container::Moves(moves) => moves.each_stamp(f),
+            Container::Tree(tree) => tree.each_stamp(f),
+            Container::Marks(marks) => {
+                for (dot, mark) in marks.iter() {
+                    f(dot, mark.stamp);
+                }
+            }
+            Container::Log(log) => {
+                for (stamp, dot, _) in log.stamped() {
+                    f(dot, stamp);
+                }
+            }
+            Container::Generation(register) => {
+                for (dot, generation) in register.candidates() {
+                    if let Some((stamp, _)) = generation.replacement() {
+                        f(dot, stamp);
+                    }
+                }
+            }
+            _ => {}
         }
     }
 }

@@ -16,14 +16,13 @@
 //! | `elements.rs` | a run of plain list elements |
 //! | `closed.rs`, `stored_texts.rs` | the parts of a file that no edit has touched |
 //! | `events.rs` | the index from events to nodes |
-//! | `links.rs` | where the containers that were moved to other lists and keys are shown |
+//! | `moves.rs`, `moves/` | the moves of containers to other lists and keys, and where those are shown |
 //! | `saved.rs` | the blocks that the next save can copy |
 //! | `sparse.rs` | the visible children of maps whose keys are mostly deleted |
 //!
 //! | file | does |
 //! |---|---|
 //! | `node_ref.rs`, `view.rs`, `texts.rs` | read a node; read it together with the stored texts; list the texts |
-//! | `guests.rs` | read the children of a node that containers were moved into or out of |
 //! | `names.rs` | find or create the node for a key, and free vacant nodes |
 //! | `edit.rs`, `typing.rs` | change containers; change texts |
 //! | `search.rs`, `part.rs` | find what some events wrote; collect that for a delta |

@@ -105,6 +105,11 @@ impl ContainerType {
         matches!(self, Register | Values | Flag | DwFlag | Max | Min)
     }
 
+    /// Whether removing or disabling wins over a concurrent write.
+    pub(crate) fn is_remove_wins(self) -> bool {
+        matches!(self, ContainerType::DwFlag | ContainerType::RwSet)
+    }
+
     /// Whether a container of this type has children.
     pub(crate) fn nests(self) -> bool {
         matches!(self, ContainerType::Map | ContainerType::List | ContainerType::Tree)

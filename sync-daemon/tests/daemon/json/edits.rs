@@ -58,6 +58,29 @@ fn a_record_with_another_id_does_not_get_the_edits_of_the_one_that_it_replaces()
 }
 
 #[test]
+fn a_patch_and_a_put_agree_on_which_record_is_another() {
+    for field in ["id", "_id", "ID", "Id", "uuid", "guid"] {
+        for (old_id, is_same) in [(json!("a"), false), (json!("b"), true), (Value::Null, true)] {
+            for (kind, is_put) in KINDS.into_iter().flat_map(|kind| [(kind, true), (kind, false)]) {
+                let mut a = create(kind, json!({"list": [{field: old_id, "name": "tea"}]}));
+                let mut b = fork(&a, 2);
+                let mut new = json!({field: "b", "name": "tea"});
+                if is_put {
+                    put(&mut a, json!({"list": [new]})).unwrap();
+                } else {
+                    patch(&mut a, json!([{"op": "replace", "path": "/list/0", "value": new}])).unwrap();
+                }
+                patch(&mut b, json!([{"op": "add", "path": "/list/0/done", "value": true}])).unwrap();
+                if is_same {
+                    new["done"] = json!(true);
+                }
+                assert_eq!(sync(&mut a, &mut b), json!({"list": [new]}), "{kind:?}, {old_id}, PUT: {is_put}");
+            }
+        }
+    }
+}
+
+#[test]
 fn an_element_that_moves_in_a_doc_keeps_concurrent_edits() {
     let mut a = create(Kind::DOC, json!({"list": [{"n": 0}, {"n": 1}, {"n": 2}]}));
     let mut b = fork(&a, 2);

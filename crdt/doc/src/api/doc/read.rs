@@ -15,8 +15,6 @@ use crate::api::read::refs::Ref;
 use crate::api::read::tree::TreeView;
 use crate::api::schema::{FieldRef, Schema};
 use crate::changes::change::Conflict;
-#[cfg(feature = "serde")]
-use crate::reconcile::Excerpt;
 use crate::state::path::Path;
 use crate::text::Text;
 #[cfg(feature = "serde")]
@@ -158,19 +156,6 @@ impl Doc {
             .iter()
             .for_each(|key| crate::value::pointer::point(&mut pointer, key));
         hydrate_found((&self.state, &pointer), self.get(path).as_mut(), path).map(|(value, _)| value)
-    }
-
-    /// Copies the value at a JSON pointer that leads through maps and lists. The empty pointer is the whole
-    /// document. [`Excerpt`] has an example.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// let doc = Doc::new(ReplicaId::from_u128(1));
-    /// assert!(doc.excerpt("").is_some() && doc.excerpt("/draft").is_none());
-    /// ```
-    #[cfg(feature = "serde")]
-    pub fn excerpt(&self, pointer: &str) -> Option<Excerpt> {
-        Excerpt::new(&self.state, pointer)
     }
 
     /// The whole document, read as a struct of yours; see [`schema`](crate::schema).

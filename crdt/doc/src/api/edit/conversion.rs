@@ -12,6 +12,7 @@ use crate::changes::recorder::Subject;
 use crate::changes::undo::inverse::{Inverse, Inverses};
 use crate::graph::derived::{Family, Purpose};
 use crate::state::generation::Generation;
+use crate::state::leaf::LeafWrite;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::text::TextPatch;
 use crate::value::Scalar;
@@ -133,7 +134,8 @@ impl Place<'_> {
         self.write_derived(family, &path, &version_of(sources.iter().copied()), &fill);
         self.undoable_if_own(&sources, |set| {
             for member in members {
-                let removal = Inverse::Member { path: path.clone(), member: member.clone(), put_in: false };
+                let removal =
+                    Inverse::Leaf(path.clone(), LeafWrite::Member { member: member.clone(), put_in: false });
                 set.undoable(|_| Some(removal));
                 // A remove-wins set may have a tombstone for it.
                 if !set.container().is_some_and(|set| set.has_member(&member)) {

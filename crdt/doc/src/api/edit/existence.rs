@@ -439,7 +439,7 @@ impl Place<'_> {
                 let has_content =
                     || nodes.all_namesakes(place.node).any(|node| nodes.view(node).is_visible());
                 let stays = nodes.has_moves() && has_content();
-                (!stays).then(|| Inverse::Put { path: place.path(), value: None })
+                (!stays).then(|| Inverse::Clear { path: place.path() })
             });
             self.mutate(Container::mark);
         }
@@ -463,7 +463,7 @@ impl Place<'_> {
     pub(crate) fn unkeep_on_undo(&mut self, key: &str, ty: ContainerType) {
         self.undoable(|map| {
             let path = map.state().child_path(&map.path(), Key::new(key, ty.placeholder()?));
-            Some(Inverse::Put { path, value: None })
+            Some(Inverse::Clear { path })
         });
     }
 }

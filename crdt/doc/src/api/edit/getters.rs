@@ -173,11 +173,7 @@ impl FlagMut<'_> {
 impl ExtremeMut<'_> {
     /// The number; `None` if none was set.
     pub fn get(&self) -> Option<i64> {
-        match self.0.container()? {
-            Container::Max(register) => register.get().copied(),
-            Container::Min(register) => register.get().copied(),
-            _ => None,
-        }
+        self.0.container()?.number()
     }
 }
 

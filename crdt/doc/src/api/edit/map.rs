@@ -3,6 +3,8 @@
 use super::{ListMut, Place, TextMut, TreeMut};
 use crate::state::path::{ContainerType, Key};
 use crate::value::Scalar;
+#[cfg(feature = "serde")]
+use crate::{state::leaf::LeafWrite, value::Value};
 
 /// Edits a map whose values can have any type. Its keys merge as in [`OrMap`](crdt_core::map::OrMap), and each
 /// value merges by the rules of its own type.
@@ -220,6 +222,20 @@ impl MapMut<'_> {
     /// The log under a key.
     pub fn log(&mut self, key: &str) -> LogMut<'_> {
         LogMut(self.key(key, ContainerType::Log))
+    }
+
+    /// Writes a leaf of type `ty` that shows `value`, as an app would through its handle.
+    #[cfg(feature = "serde")]
+    pub(crate) fn create_leaf(&mut self, key: &str, ty: ContainerType, value: &Value) {
+        ty.recreate(value, &mut |write| match write {
+            LeafWrite::Put(value) => self.put(key, value),
+            LeafWrite::Offer(value) => self.offer(key, value),
+            LeafWrite::Number(n) => self.key(key, ty).put_unrecorded(n.into()),
+            LeafWrite::Add(n) => self.key(key, ty).count(n),
+            LeafWrite::Member { member, put_in } => self.key(key, ty).set_member(member, put_in),
+            LeafWrite::Flag(enable) => self.key(key, ty).set_flag(enable),
+            LeafWrite::Append(entry, _) => self.key(key, ty).append(entry),
+        });
     }
 }
 

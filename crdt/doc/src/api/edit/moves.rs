@@ -2,10 +2,13 @@
 //!
 //! A move has two steps: the record is *lifted* out of its place, and then put into another one. In between, a
 //! transaction may delete or reuse the old place, and lift other records, which lets it exchange two.
+//!
+//! `moves/calls.rs` has the public calls, `moves/lifting.rs` offers the two steps separately, and `moves/guests.rs`
+//! says how other edits treat the moved records.
 
 pub(crate) mod calls;
-pub(crate) mod guests;
-pub(crate) mod lifting;
+mod guests;
+mod lifting;
 
 use std::iter::once;
 

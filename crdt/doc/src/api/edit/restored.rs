@@ -15,6 +15,7 @@ use crate::changes::undo::ids::IdMap;
 use crate::changes::undo::inverse::{ElementContent, Inverse, Inverses};
 use crate::graph::derived::{Family, Purpose, hash};
 use crate::state::generation::Generation;
+use crate::state::leaf::LeafWrite;
 use crate::state::nodes::NodeIdx;
 use crate::state::path::{ContainerType, Key, Name, Path};
 
@@ -162,6 +163,7 @@ fn note_copy(mut content: Vec<Inverse>, mut next: Dot, target: &Path, ids: &mut 
             next.seq += 1;
         }
     }
-    content.retain(|inverse| !matches!(inverse, Inverse::Insert { .. } | Inverse::Add { .. }));
+    content
+        .retain(|inverse| !matches!(inverse, Inverse::Insert { .. } | Inverse::Leaf(_, LeafWrite::Add(_))));
     content
 }

@@ -73,37 +73,37 @@ impl Place<'_> {
 
     /// Adds a member to a set again, or takes it out.
     pub(crate) fn revert_member(&mut self, member: Scalar, put_in: bool, own: &[ReplicaId]) {
-        let is_settled = if put_in {
-            self.is_removed_by_others(Some(&member), own)
-        } else {
-            self.retract_if_shared(Some(&member), own)
-        };
-        if !is_settled {
+        if !self.defer_to_others(Some(&member), put_in, own) {
             self.member(member, put_in);
         }
     }
 
     /// Enables a flag again, or disables it.
     pub(crate) fn revert_flag(&mut self, enable: bool, own: &[ReplicaId]) {
-        let is_settled =
-            if enable { self.is_removed_by_others(None, own) } else { self.retract_if_shared(None, own) };
-        if !is_settled {
+        if !self.defer_to_others(None, enable, own) {
             self.flag(enable);
         }
+    }
+
+    /// Returns `true` if the edits of others decide about this member or, for `None`, this flag.
+    fn defer_to_others(&mut self, member: Option<&Scalar>, put_in: bool, own: &[ReplicaId]) -> bool {
+        if !put_in {
+            return self.retract_if_shared(member, own);
+        }
+        // Where removal wins, undo must not override that of another replica.
+        let votes = self.container().and_then(|container| container.votes(member));
+        votes.is_some_and(|(_, removed)| removed.iter().any(|(dot, ())| is_foreign(dot, own)))
     }
 
     /// If others have written this member, or for `None` this flag or register, takes back only the own writes of
     /// it, and returns `true`.
     fn retract_if_shared(&mut self, member: Option<&Scalar>, own: &[ReplicaId]) -> bool {
+        let Some(container) = self.container() else { return false };
         let mut events = Vec::new();
-        let note = &mut |event| events.push(event);
-        match (self.container(), member) {
-            (Some(Container::Set(set)), Some(member)) => set.writers(member).for_each(note),
-            (Some(Container::RwSet(set)), Some(member)) => {
-                set.0.get(member).into_iter().for_each(|is_in| is_in.0.0.for_each_dot(note));
-            }
-            (Some(Container::DwFlag(flag)), None) => flag.0.0.for_each_dot(note),
-            (Some(container), None) => container.for_each_dot(note),
+        match (container, member, container.votes(member)) {
+            (_, _, Some((added, _))) => added.for_each_dot(&mut |event| events.push(event)),
+            (Container::Set(set), Some(member), _) => events.extend(set.writers(member)),
+            (_, None, _) => container.for_each_dot(&mut |event| events.push(event)),
             _ => {}
         }
         let is_shared = events.iter().any(|event| is_foreign(*event, own));
@@ -111,17 +111,6 @@ impl Place<'_> {
             self.retract(event);
         }
         is_shared
-    }
-
-    /// Whether another replica has removed this member of a remove-wins set or, for `None`, disabled this
-    /// disable-wins flag. Undo must not override that.
-    fn is_removed_by_others(&self, member: Option<&Scalar>, own: &[ReplicaId]) -> bool {
-        let removed = match (self.container(), member) {
-            (Some(Container::RwSet(set)), Some(member)) => set.0.get(member).map(|is_in| &is_in.0.1),
-            (Some(Container::DwFlag(flag)), None) => Some(&flag.0.1),
-            _ => None,
-        };
-        removed.is_some_and(|removed| removed.iter().any(|(dot, ())| is_foreign(dot, own)))
     }
 
     /// Removes the value that `event` wrote here, if it still exists.

@@ -7,6 +7,7 @@ use crdt_core::{Dot, Span};
 use super::{Edit, Spot};
 use crate::changes::undo::inverse::Inverse;
 use crate::graph::EventGraph;
+use crate::matching::text::diff_text;
 use crate::state::gc::can_reference;
 use crate::state::list::PLACEHOLDER;
 use crate::state::marks::{Insertion, Style};
@@ -247,6 +248,30 @@ impl TextMut<'_> {
             self.insert_behind(old, s);
         }
         start..new_end
+    }
+
+    /// Changes the text to `new` by inserting and deleting only where the two differ. The characters that stay
+    /// keep their marks and cursors, and concurrent edits among them merge as usual. An equal string writes
+    /// nothing. A long passage that has little in common with the old one replaces it as a whole.
+    ///
+    /// The call reads the whole text. If an editor tells you what has changed, [`replace`](Self::replace) is
+    /// faster and exact.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut alice = Doc::new(ReplicaId::from_u128(1));
+    /// alice.transact(0, |tx| tx.text("note").set("Bring a tent."));
+    /// let mut bob = alice.fork(ReplicaId::from_u128(2));
+    /// alice.transact(1, |tx| tx.text("note").set("Please bring a tent!"));
+    /// bob.transact(1, |tx| tx.text("note").set("Bring a large tent."));
+    /// alice.apply(&bob.delta_since(alice.version()))?;
+    /// assert_eq!(alice.get("/note"), Some("Please bring a large tent!".into()));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn set(&mut self, new: &str) {
+        for (range, inserted) in diff_text(&self.to_string(), new) {
+            self.replace(range, &inserted);
+        }
     }
 
     /// Deletes everything.

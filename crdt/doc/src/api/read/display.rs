@@ -3,7 +3,6 @@
 use std::fmt::{self, Formatter};
 
 use crdt_core::dots::{DotSet, DotStore};
-use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::register::LwwRegister;
 use crdt_core::{Dot, ReplicaId};
@@ -109,8 +108,13 @@ fn leaf(f: &mut Formatter<'_>, container: &Container) -> fmt::Result {
         Container::Values(register) => {
             several(f, register.candidates().map(|(dot, value)| (value, vec![dot.replica])))
         }
-        Container::Max(register) => ranked(f, register.candidates().map(|(dot, n)| (*n, dot)), false),
-        Container::Min(register) => ranked(f, register.candidates().map(|(dot, n)| (*n, dot)), true),
+        // The number that is shown, and the numbers of others that it beats.
+        _ if container.number().is_some() => {
+            for (i, (n, dot)) in container.ranked().into_iter().enumerate() {
+                write!(f, "{} {n}{}", if i > 0 { ", over" } else { "" }, By(&[dot.replica]))?;
+            }
+            Ok(())
+        }
         Container::RwSet(set) => {
             let writers = |dots: &DotSet| dots.iter().map(|(dot, ())| dot.replica).collect();
             let members = set.0.iter().filter(|(member, _)| set.contains(member));
@@ -135,19 +139,6 @@ fn latest(f: &mut Formatter<'_>, register: &LwwRegister<Scalar>) -> fmt::Result 
     for (i, (dot, stamp, value)) in register.candidates().enumerate() {
         let over = if i > 0 { ", over" } else { "" };
         write!(f, "{over} {value}{} at {} ms", By(&[dot.replica]), stamp.millis())?;
-    }
-    Ok(())
-}
-
-/// The number that is shown, and the numbers of others that it beats.
-fn ranked(f: &mut Formatter<'_>, all: impl Iterator<Item = (i64, Dot)>, ascending: bool) -> fmt::Result {
-    let mut all: Vec<(i64, Dot)> = all.collect();
-    all.lean_sort_unstable();
-    if !ascending {
-        all.reverse();
-    }
-    for (i, (n, dot)) in all.iter().enumerate() {
-        write!(f, "{} {n}{}", if i > 0 { ", over" } else { "" }, By(&[dot.replica]))?;
     }
     Ok(())
 }

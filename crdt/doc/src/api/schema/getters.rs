@@ -1,8 +1,6 @@
 //! Shortcuts on [`FieldMut`] for the most common methods of its reader, [`FieldMut::read`].
 
-use super::{
-    Counter, DwFlag, Element, Field, FieldMut, Flag, List, Map, Max, Min, Plain, Register, RwSet, Set,
-};
+use super::{Element, Field, FieldMut, List, Map, Plain, Register};
 
 impl<T: Plain> FieldMut<'_, Register<T>> {
     /// The value; `None` if none was written, or one that is not a `T`.
@@ -29,44 +27,6 @@ impl<T: Plain> FieldMut<'_, Register<T>> {
     /// ```
     pub fn get(&self) -> Option<T> {
         self.read().get()
-    }
-}
-
-macro_rules! get {
-    ($($(#[$doc:meta])* $field:ty: $value:ty;)*) => {
-        $(impl FieldMut<'_, $field> {
-            $(#[$doc])*
-            pub fn get(&self) -> $value {
-                self.read().get()
-            }
-        })*
-    };
-}
-
-get! {
-    /// The sum; 0 if nothing was added.
-    Counter: i64;
-    /// Whether the flag is enabled.
-    Flag: bool;
-    /// Whether the flag is enabled.
-    DwFlag: bool;
-    /// The number; `None` if none was set.
-    Max: Option<i64>;
-    /// The number; `None` if none was set.
-    Min: Option<i64>;
-}
-
-impl<T: Plain> FieldMut<'_, Set<T>> {
-    /// Whether a value is a member.
-    pub fn contains(&self, member: impl Into<T>) -> bool {
-        self.read().contains(member)
-    }
-}
-
-impl<T: Plain> FieldMut<'_, RwSet<T>> {
-    /// Whether a value is a member.
-    pub fn contains(&self, member: impl Into<T>) -> bool {
-        self.read().contains(member)
     }
 }
 

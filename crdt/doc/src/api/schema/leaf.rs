@@ -70,6 +70,39 @@ field!([] Max: Max);
 field!([] Min: Min);
 field!([T: Plain] Log<T>: Log);
 
+/// Gives the reader and the editor of a field the same `get`.
+macro_rules! get {
+    ($($(#[$doc:meta])* $field:ty: $value:ty = |$at:ident| $read:expr;)*) => {$(
+        impl FieldRef<'_, $field> {
+            $(#[$doc])*
+            pub fn get(&self) -> $value {
+                let $at = self;
+                $read
+            }
+        }
+
+        impl FieldMut<'_, $field> {
+            $(#[$doc])*
+            pub fn get(&self) -> $value {
+                self.read().get()
+            }
+        }
+    )*};
+}
+
+get! {
+    /// The sum; 0 if nothing was added.
+    Counter: i64 = |at| at.state.count(&at.path);
+    /// Whether the flag is enabled.
+    Flag: bool = |at| at.state.is_enabled(&at.path);
+    /// Whether the flag is enabled.
+    DwFlag: bool = |at| at.state.is_enabled(&at.path);
+    /// The number; `None` if none was set.
+    Max: Option<i64> = |at| at.container()?.number();
+    /// The number; `None` if none was set.
+    Min: Option<i64> = |at| at.container()?.number();
+}
+
 impl<T: Plain> Element for Register<T> {}
 
 impl<T: Plain> FieldRef<'_, Register<T>> {
@@ -107,47 +140,48 @@ impl<T: Plain> FieldMut<'_, Values<T>> {
     }
 }
 
-impl<'a, T: Plain> FieldRef<'a, Set<T>> {
-    /// The members, in their order.
-    pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
-        self.state.members(&self.path).filter_map(T::from_scalar)
-    }
+/// The methods of a set. The two kinds differ only in what `remove` promises.
+macro_rules! set {
+    ($set:ident, $remove:literal) => {
+        impl<'a, T: Plain> FieldRef<'a, $set<T>> {
+            /// The members, in their order.
+            pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
+                self.state.members(&self.path).filter_map(T::from_scalar)
+            }
 
-    /// Whether a value is a member.
-    pub fn contains(&self, member: impl Into<T>) -> bool {
-        self.has_member(&member.into().into_scalar())
-    }
-}
-
-impl<F> FieldRef<'_, F> {
-    fn has_member(&self, member: &Scalar) -> bool {
-        let has = |member: &Scalar| self.state.has_member(&self.path, member);
-        has(member) || member.as_whole().is_some_and(|whole| has(&whole))
-    }
-}
-
-impl<T: Plain> FieldMut<'_, Set<T>> {
-    /// Adds a member.
-    pub fn insert(&mut self, member: impl Into<T>) {
-        self.place.set_member(member.into().into_scalar(), true);
-    }
-
-    /// Removes a member. If another replica adds it concurrently, it stays.
-    pub fn remove(&mut self, member: impl Into<T>) {
-        let member = member.into().into_scalar();
-        if let Some(whole) = member.as_whole() {
-            self.place.set_member(whole, false);
+            /// Whether a value is a member.
+            pub fn contains(&self, member: impl Into<T>) -> bool {
+                let member = member.into().into_scalar();
+                let has = |member: &Scalar| self.state.has_member(&self.path, member);
+                has(&member) || member.as_whole().is_some_and(|whole| has(&whole))
+            }
         }
-        self.place.set_member(member, false);
-    }
+
+        impl<T: Plain> FieldMut<'_, $set<T>> {
+            /// Whether a value is a member.
+            pub fn contains(&self, member: impl Into<T>) -> bool {
+                self.read().contains(member)
+            }
+
+            /// Adds a member.
+            pub fn insert(&mut self, member: impl Into<T>) {
+                self.place.set_member(member.into().into_scalar(), true);
+            }
+
+            #[doc = $remove]
+            pub fn remove(&mut self, member: impl Into<T>) {
+                let member = member.into().into_scalar();
+                if let Some(whole) = member.as_whole() {
+                    self.place.set_member(whole, false);
+                }
+                self.place.set_member(member, false);
+            }
+        }
+    };
 }
 
-impl FieldRef<'_, Counter> {
-    /// The sum; 0 if nothing was added.
-    pub fn get(&self) -> i64 {
-        self.state.count(&self.path)
-    }
-}
+set!(Set, "Removes a member. If another replica adds it concurrently, it stays.");
+set!(RwSet, "Removes a member, even if another replica adds it concurrently.");
 
 impl FieldMut<'_, Counter> {
     /// Adds `n`, which may be negative.
@@ -159,13 +193,6 @@ impl FieldMut<'_, Counter> {
     /// [`CounterMut::reset`](crate::CounterMut::reset).
     pub fn reset(&mut self) {
         self.place.reset();
-    }
-}
-
-impl FieldRef<'_, Flag> {
-    /// Whether it is raised.
-    pub fn get(&self) -> bool {
-        self.state.is_enabled(&self.path)
     }
 }
 
@@ -181,13 +208,6 @@ impl FieldMut<'_, Flag> {
     }
 }
 
-impl FieldRef<'_, DwFlag> {
-    /// Whether it is raised.
-    pub fn get(&self) -> bool {
-        self.state.is_enabled(&self.path)
-    }
-}
-
 impl FieldMut<'_, DwFlag> {
     /// Raises the flag.
     pub fn enable(&mut self) {
@@ -197,54 +217,6 @@ impl FieldMut<'_, DwFlag> {
     /// Lowers the flag, even if another replica raises it concurrently.
     pub fn disable(&mut self) {
         self.place.set_flag(false);
-    }
-}
-
-impl<'a, T: Plain> FieldRef<'a, RwSet<T>> {
-    /// The members, in their order.
-    pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
-        self.state.members(&self.path).filter_map(T::from_scalar)
-    }
-
-    /// Whether a value is a member.
-    pub fn contains(&self, member: impl Into<T>) -> bool {
-        self.has_member(&member.into().into_scalar())
-    }
-}
-
-impl<T: Plain> FieldMut<'_, RwSet<T>> {
-    /// Adds a member.
-    pub fn insert(&mut self, member: impl Into<T>) {
-        self.place.set_member(member.into().into_scalar(), true);
-    }
-
-    /// Removes a member, even if another replica adds it concurrently.
-    pub fn remove(&mut self, member: impl Into<T>) {
-        let member = member.into().into_scalar();
-        if let Some(whole) = member.as_whole() {
-            self.place.set_member(whole, false);
-        }
-        self.place.set_member(member, false);
-    }
-}
-
-impl FieldRef<'_, Max> {
-    /// The number; `None` if none was set.
-    pub fn get(&self) -> Option<i64> {
-        match self.container()? {
-            Container::Max(register) => register.get().copied(),
-            _ => None,
-        }
-    }
-}
-
-impl FieldRef<'_, Min> {
-    /// The number; `None` if none was set.
-    pub fn get(&self) -> Option<i64> {
-        match self.container()? {
-            Container::Min(register) => register.get().copied(),
-            _ => None,
-        }
     }
 }
 

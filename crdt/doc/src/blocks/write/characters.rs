@@ -12,7 +12,7 @@ use super::wanted::{Kept, Plan, Wanted};
 use crate::blocks::format::ATOM;
 use crate::blocks::node::Node;
 use crate::blocks::view::View;
-use crate::reconcile::diff_text;
+use crate::matching::text::diff_text;
 
 /// A row of the scope. It has no characters here if it stays as a whole.
 #[derive(Clone, Default)]

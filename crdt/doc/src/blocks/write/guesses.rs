@@ -11,7 +11,8 @@ use super::scope::Scope;
 use super::wanted::{Kept, Plan, Wanted};
 use crate::blocks::node::Node;
 use crate::blocks::tree::{ROOT, Tree};
-use crate::reconcile::{BLOCK_ID_ATTRIBUTES, ElementMatch, Passage, match_passages};
+use crate::matching::elements::{ElementMatch, Passage, match_passages};
+use crate::matching::ids::BLOCK_ID_ATTRIBUTES;
 
 /// Matches the blocks that can be recognized anywhere, also in another cell.
 pub(super) fn match_distinctive<'a>(

@@ -5,7 +5,7 @@ use crdt_core::context::DotRanges;
 use crdt_core::dots::RemovalLog;
 
 use super::removers::Removers;
-use super::{ConflictFinder, contested_dots, shown_by, sort_by_path};
+use super::{ConflictFinder, contested_dots, sort_by_path};
 use crate::changes::change::Conflict;
 use crate::changes::recorder::Recorder;
 use crate::state::State;
@@ -94,7 +94,7 @@ impl Contested {
         let removed_by = |edit: Dot| Some(state.removals().of(edit)?.meet(known?));
         for node in recorder.touched().filter(|_| known.is_some()) {
             let Some(container) = state.nodes().get(node).container() else { continue };
-            for (edit, _) in shown_by(container, recorder.members(node)) {
+            for (edit, _) in container.winners(recorder.members(node)) {
                 affected.extend(&removed_by(edit).unwrap_or_default());
             }
         }

@@ -14,7 +14,7 @@ use crate::value::Scalar;
 type Found = (Conflict, Vec<Dot>);
 
 impl ConflictFinder<'_> {
-    pub(crate) fn record_conflicts(&self) -> Vec<Conflict> {
+    pub(in crate::changes) fn record_conflicts(&self) -> Vec<Conflict> {
         let mut records = self.state.nodes().records();
         // The numbers of nodes differ between replicas.
         self.state.nodes().sort_by_path(&mut records);
@@ -22,7 +22,11 @@ impl ConflictFinder<'_> {
     }
 
     /// Adds the conflicts of this kind that a merge created.
-    pub(crate) fn add_new_record_conflicts(&self, recorder: &Recorder, found: &mut Vec<Conflict>) {
+    pub(in crate::changes) fn add_new_record_conflicts(
+        &self,
+        recorder: &Recorder,
+        found: &mut Vec<Conflict>,
+    ) {
         let nodes = self.state.nodes();
         let mut records = recorder.resolved_records(nodes);
         for written in recorder.written() {

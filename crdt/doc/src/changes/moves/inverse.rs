@@ -78,10 +78,10 @@ impl RecordEdit {
 
 /// The moved records that one undo step will take from where they are.
 #[derive(Debug, Default)]
-pub(crate) struct Departures(SortedSet<NodeIdx>);
+pub(in crate::changes) struct Departures(SortedSet<NodeIdx>);
 
 impl Departures {
-    pub(crate) fn of(step: &[Inverse], state: &State, ids: &IdMap) -> Self {
+    pub(in crate::changes) fn of(step: &[Inverse], state: &State, ids: &IdMap) -> Self {
         let mut departures = SortedSet::new();
         if !state.nodes().has_moves() {
             return Departures(departures);
@@ -123,7 +123,7 @@ impl Departures {
     }
 
     /// The events of the records that leave their homes.
-    pub(crate) fn events(&self, state: &State) -> DotRanges {
+    pub(in crate::changes) fn events(&self, state: &State) -> DotRanges {
         let nodes = state.nodes();
         let mut events = DotRanges::new();
         for record in self.0.iter().filter(|record| !nodes.is_away(**record)) {
@@ -135,7 +135,7 @@ impl Departures {
     }
 
     /// Whether removing or restoring what has a name would damage a record that the step does not move.
-    pub(crate) fn would_strand(
+    pub(in crate::changes) fn would_strand(
         &self,
         state: &State,
         parent: &Path,

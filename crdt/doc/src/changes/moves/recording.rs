@@ -13,7 +13,7 @@ use crate::state::nodes::{Location, NodeIdx, Nodes, Slot, View};
 use crate::state::path::{ContainerType, Name, Path};
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Relocations {
+pub(in crate::changes) struct Relocations {
     /// The records that were resolved again, each with the slot in which it was shown before the change.
     records: SortedMap<NodeIdx, Option<Slot>>,
     /// The keys that records have entered or left.
@@ -50,7 +50,7 @@ impl Recorder {
     }
 
     /// Reports the roots by their whole values, for a snapshot whose records may be elsewhere than in the old state.
-    pub(crate) fn relink_roots(&mut self, old: &State, snapshot: &State) {
+    pub(in crate::changes) fn relink_roots(&mut self, old: &State, snapshot: &State) {
         let root = Path::default();
         let keys = &mut self.relocations.get_or_insert_default().keys;
         for key in old.keys_below(&root).into_iter().chain(snapshot.keys_below(&root)) {
@@ -59,7 +59,7 @@ impl Recorder {
     }
 
     /// The names that have to be reported by their whole values because of moves, each with the path of its container.
-    pub(crate) fn relinked_names(&self, state: &State) -> Vec<(Path, Name)> {
+    pub(in crate::changes) fn relinked_names(&self, state: &State) -> Vec<(Path, Name)> {
         let nodes = state.nodes();
         if !nodes.has_moves() {
             return Vec::new();

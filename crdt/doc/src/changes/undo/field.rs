@@ -6,6 +6,7 @@ use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 use super::inverse::Inverse;
 use crate::state::State;
 use crate::state::container::Container;
+use crate::state::leaf::LeafWrite;
 use crate::state::path::Path;
 
 /// What a text or counter held when its record was deleted.
@@ -95,7 +96,7 @@ fn shares_of(state: &State, path: &Path) -> Vec<(ReplicaId, i64)> {
 /// Whether the content of a key appears once if several replicas restore it in its old generation.
 pub(crate) fn merges_with_itself(content: &[Inverse]) -> bool {
     content.iter().all(|inverse| match inverse {
-        Inverse::Append { .. } | Inverse::RestoreNode { .. } | Inverse::Offer { .. } => false,
+        Inverse::Leaf(_, LeafWrite::Append(..) | LeafWrite::Offer(_)) | Inverse::RestoreNode { .. } => false,
         Inverse::RestoreField(field) => field.path.parent().is_some_and(|(_, key)| key.item_name().is_none()),
         _ => true,
     })

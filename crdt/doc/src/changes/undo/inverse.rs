@@ -13,6 +13,7 @@ use crate::state::State;
 use crate::state::authorship::is_foreign;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
+use crate::state::leaf::LeafWrite;
 use crate::state::marks::{Index, Placed, Rank, Style};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::tree::Spot as NodeSpot;
@@ -32,24 +33,16 @@ pub(crate) enum Inverse {
     Marks { path: Path, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)> },
     /// Gives an attribute its earlier values.
     Reformat { path: Path, before: Box<Reformat> },
-    /// Writes a register, or clears a container.
-    Put { path: Path, value: Option<Scalar> },
+    /// Writes to a leaf.
+    Leaf(Path, LeafWrite),
+    /// Clears a container.
+    Clear { path: Path },
     /// Takes back the write `new` of a last-writer-wins register and restores `old`, unless others have written it.
     Overwrite { path: Path, old: Option<Write>, new: Option<Write> },
-    /// Writes a register of several values, or clears it.
-    Offer { path: Path, value: Option<Scalar> },
-    /// Adds to a counter.
-    Add { path: Path, n: i64 },
     /// Takes back the addition or reset that `event` has made, unless its counter has been removed or reset since.
     Subtract { path: Path, n: i64, event: Dot },
     /// Removes a counter that is back at zero, unless another replica has added to it.
     RemoveZero { path: Path },
-    /// Adds a member to a set, or removes it.
-    Member { path: Path, member: Scalar, put_in: bool },
-    /// Raises or lowers a flag.
-    Flag { path: Path, enable: bool },
-    /// Appends an entry with its old time to a log.
-    Append { path: Path, stamp: Hlc, entry: Scalar },
     /// Ends what one event wrote, but nothing that others wrote there.
     Retract { path: Path, event: Dot },
     /// Gives a key the value that it had in a generation. The path leads to the key's generation register.
@@ -177,15 +170,11 @@ impl Inverse {
             | Insert { path, .. }
             | Marks { path, .. }
             | Reformat { path, .. }
-            | Put { path, .. }
+            | Leaf(path, _)
+            | Clear { path }
             | Overwrite { path, .. }
-            | Offer { path, .. }
-            | Add { path, .. }
             | Subtract { path, .. }
             | RemoveZero { path }
-            | Member { path, .. }
-            | Flag { path, .. }
-            | Append { path, .. }
             | Retract { path, .. }
             | RestoreKey { path, .. }
             | Conversion { path, .. }
@@ -388,48 +377,16 @@ fn would_double(state: &State, path: &Path) -> bool {
 
 fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
     let path = || path.clone();
-    let member = |member: &Scalar| Inverse::Member { path: path(), member: member.clone(), put_in: true };
-    let put = |value: Scalar| Inverse::Put { path: path(), value: Some(value) };
     match container {
-        Container::Set(set) => all.extend(set.iter().map(member)),
-        Container::RwSet(set) => all.extend(set.iter().map(member)),
-        // Adding zero writes nothing.
-        Container::Counter(counter) if counter.get() == 0 => {
-            all.extend([1, -1].map(|n| Inverse::Add { path: path(), n }));
-        }
-        Container::Counter(counter) => all.push(Inverse::Add { path: path(), n: counter.get() }),
-        Container::Flag(flag) => all.push(Inverse::Flag { path: path(), enable: flag.is_enabled() }),
-        Container::Values(register) => {
-            all.extend(
-                register.iter().next().map(|v| Inverse::Offer { path: path(), value: Some(v.clone()) }),
-            );
-        }
+        // The restored value keeps its timestamp, so that it still loses against later writes.
         Container::Register(_) => {
             all.push(Inverse::Overwrite { path: path(), old: Write::shown_by(container), new: None });
         }
-        Container::DwFlag(flag) if flag.is_enabled() => {
-            all.push(Inverse::Flag { path: path(), enable: true })
-        }
-        Container::Max(register) => all.extend(register.get().map(|n| put((*n).into()))),
-        Container::Min(register) => all.extend(register.get().map(|n| put((*n).into()))),
-        Container::Log(log) => all.extend(log.stamped().map(|(stamp, _, entry)| Inverse::Append {
-            path: path(),
-            stamp,
-            entry: entry.clone(),
-        })),
         Container::EmptyList(_) | Container::EmptyMap(_) => all.push(Existence::Keep.at(path())),
         Container::Generation(register) => {
             all.extend(register.get().map(|generation| Existence::Resume(*generation).at(path())));
         }
-        Container::Empty
-        | Container::Deleted(_)
-        | Container::Moves(_)
-        | Container::List(_)
-        | Container::Map(_)
-        | Container::Present(_)
-        | Container::Tree(_)
-        | Container::Marks(_)
-        | Container::DwFlag(_) => {}
+        _ => container.rewrite(&mut |write| all.push(Inverse::Leaf(path(), write))),
     }
 }
 

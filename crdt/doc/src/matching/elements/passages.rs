@@ -7,14 +7,18 @@ use std::collections::VecDeque;
 
 use crdt_core::internal::sorted::SortedMap;
 
+use super::super::Share;
 use super::super::identity::{Identity, hash};
 use super::super::likeness::{Rank, words};
 use super::{ElementMatch, Matcher, NEW, OLD, Unmatched, as_matches, candidates};
 use crate::value::convert::node::Node;
 use crate::value::{Scalar, Value};
 
-/// The attributes in which editors keep the id of a block.
-pub const BLOCK_ID_ATTRIBUTES: [&str; 6] = ["id", "uid", "uuid", "blockId", "block_id", "data-id"];
+/// A passage that is reworded between the same neighbours keeps this much of the words of its shorter form.
+const WORDS_IN_PLACE: Share = Share(1, 4);
+
+/// A passage that has both moved and changed needs stronger evidence: this much of the words of its longer form.
+const WORDS_ELSEWHERE: Share = Share(1, 2);
 
 /// What is compared of a child. The default matches nothing.
 #[derive(Clone, Default, Debug)]
@@ -86,13 +90,13 @@ pub fn match_passages(old: &[Passage], new: &[Passage], known: &[Option<usize>])
     matcher.by_content();
     matcher.by_repeated_id();
     for gap in matcher.gaps() {
-        matcher.by_words(passages, &gap, &|shared, [old, new]| 4 * shared >= old.min(new));
+        matcher
+            .by_words(passages, &gap, &|shared, [old, new]| WORDS_IN_PLACE.is_reached(shared, old.min(new)));
     }
 
-    // A passage that has both moved and changed needs stronger evidence.
     matcher.is_allowed = &may_be_one;
     let rest = matcher.unmatched();
-    matcher.by_words(passages, &rest, &|shared, [old, new]| 2 * shared >= old.max(new));
+    matcher.by_words(passages, &rest, &|shared, [old, new]| WORDS_ELSEWHERE.is_reached(shared, old.max(new)));
 
     matcher.by_place(&|side, index| match &passages[side][index] {
         Passage { content: None, form, .. } => form,

@@ -10,8 +10,9 @@ use crdt_core::{Dot, ReplicaId, Span};
 
 use super::{Edit, InitialContent, Withdrawal, family_of_key};
 use crate::graph::derived::{Family, Purpose};
+use crate::matching::ids::is_same;
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::value::{ID_FIELDS, Value};
+use crate::value::Value;
 
 impl InitialContent<'_> {
     pub(super) fn list_withdrawals(&self, map: &Path, key: &str) -> Vec<Withdrawal> {
@@ -116,18 +117,4 @@ impl InitialContent<'_> {
     pub(super) fn is_edited(&self, list: &Path, element: Dot) -> bool {
         self.state.any_event_under(list, &Name::Item(element), &|event| event.replica != element.replica)
     }
-}
-
-/// Whether two elements are equal, or are records with one id or with the same values in the plain fields that both have.
-pub(super) fn is_same(a: &Value, b: &Value) -> bool {
-    let (Value::Map(ours), Value::Map(theirs)) = (a, b) else { return a == b };
-    if let Some((ours, theirs)) = ID_FIELDS.iter().find_map(|field| ours.get(*field).zip(theirs.get(*field)))
-    {
-        return ours == theirs;
-    }
-    let mut plain = ours
-        .iter()
-        .filter(|(key, value)| value.as_scalar().is_some() && theirs.contains_key(*key))
-        .peekable();
-    if plain.peek().is_none() { a == b } else { plain.all(|(key, value)| theirs.get(key) == Some(value)) }
 }

@@ -1,14 +1,14 @@
 //! Finds the initial records that two versions of an app have each written, and that users have edited in both.
 //!
-//! One of them stays. The other one is hidden, and `api/reconcile/twins.rs` copies its edits to the first.
+//! One of them stays. The other one is hidden, and `reconcile/initial/twins.rs` copies its edits to the first.
 
 use crdt_core::{Dot, ReplicaId};
 
-use super::list::is_same;
 #[cfg(feature = "serde")]
 use super::{Edit, Withdrawal};
 use super::{InitialContent, family_of_key};
 use crate::graph::derived::{Family, Purpose};
+use crate::matching::ids::is_same;
 use crate::state::path::{ContainerType, Key, Name, Path};
 
 /// Two elements of a list that stand for one record.

@@ -2,12 +2,13 @@
 //!
 //! Such a container is called a *record* here. It is always stored at its *home*, the path at which it was created, so
 //! edits and cursors reach it wherever it is shown. A move only writes a register that names a *slot*: a new placeholder
-//! of a list, or a new generation of a key. `nodes/links.rs` derives from these registers where each record is shown.
+//! of a list, or a new generation of a key. `moves/links.rs` derives from these registers where each record is shown.
+//! `moves/guests.rs` reads the children of a node accordingly, and `moves/routes.rs` translates paths.
 
 mod encoding;
-pub(crate) mod guests;
-pub(crate) mod links;
-pub(crate) mod routes;
+pub(super) mod guests;
+pub(super) mod links;
+mod routes;
 
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotStore};

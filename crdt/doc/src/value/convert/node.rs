@@ -10,8 +10,10 @@ use crate::value::{Scalar, Value};
 pub(crate) enum Node {
     Scalar(Scalar, ScalarKind),
     List(Vec<Node>, ListKind),
-    Map(SortedMap<String, Node>, Absent, MapKind),
+    Map(Entries, Absent, MapKind),
 }
+
+pub(crate) type Entries = SortedMap<String, Node>;
 
 /// The container that is created for a plain value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -9,7 +9,7 @@ use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ObjId, ReadDoc};
 use crdt::doc::{ElementMatch, Scalar, Value};
 use crdt::internal::sorted::SortedMap;
-use crdt::internal::{BLOCK_ID_ATTRIBUTES, Passage, diff_lines, match_passages};
+use crdt::internal::{Passage, block_id, diff_lines, match_passages};
 
 use super::Error;
 use super::node::{BLOCK, Node, RichText};
@@ -72,10 +72,8 @@ impl Block<'_> {
 
     fn passage(&self) -> Passage {
         let marker = self.marker.map_or(Scalar::Null.into(), Node::value);
-        let mut ids = BLOCK_ID_ATTRIBUTES.iter().filter_map(|name| marker.pointer(&format!("/attrs/{name}")));
-        let id = ids.find(|id| **id != Scalar::Null.into() && id.as_str() != Some(""));
         Passage {
-            id: id.map(Value::to_string).unwrap_or_default(),
+            id: block_id(&marker).map(Value::to_string).unwrap_or_default(),
             // A marker can change its type in place.
             kind: "block".to_owned(),
             form: self.text.to_owned(),

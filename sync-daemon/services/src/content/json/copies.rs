@@ -2,17 +2,16 @@
 //!
 //! To move, wrap or retype something, a writer or an editor often has to delete it and insert a copy. What the other
 //! side does to the original meanwhile is then lost, although nobody meant to delete it. No kind of document records
-//! that something is a copy, so `traces.rs` recognizes one by its id or its words.
+//! that something is a copy, so [`find_copied`] recognizes one by its id or its words.
 
 mod names;
-mod traces;
 
 use crdt::doc::{AnyDoc, Value};
+use crdt::internal::find_copied;
 use crdt::internal::sorted::SortedMap;
 use crdt::{Replicated, VersionVector};
 
 use self::names::Names;
-use self::traces::find_copied;
 #[cfg(feature = "gateways")]
 use super::super::automerge::branches as automerge;
 #[cfg(feature = "gateways")]

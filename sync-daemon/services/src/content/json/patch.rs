@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use crdt::doc::{Scalar, Value};
+use crdt::internal::{ID_FIELDS, WEAK_ID_FIELD};
 use json_patch::jsonptr::{Pointer, PointerBuf};
 use json_patch::{PatchOperation, TestOperation};
 use serde_json::{Map, Value as Json};
@@ -21,9 +22,6 @@ const MAX_READ: usize = 256 << 20;
 
 /// What a value counts for, in addition to its key and its string.
 const BYTES_PER_VALUE: usize = 32;
-
-/// The fields that identify a record which a patch replaces, unless the key of its list is named.
-const ID_FIELDS: [&str; 3] = ["id", "_id", "uuid"];
 
 /// The document as `edit` leaves it, and the length of the JSON text of the values that it copies.
 pub(super) fn draft(
@@ -253,14 +251,18 @@ impl Patcher<'_> {
         Ok(())
     }
 
+    /// As in a PUT, the first id that both records have decides. Null is no id.
     fn has_other_id(&mut self, path: &Pointer, json: &Json) -> bool {
         let list = self.options.at(path.parent().unwrap_or(Pointer::root()));
-        let mut fields = list.key_field().into_iter().chain(ID_FIELDS);
-        let Some((field, new)) = fields.find_map(|field| Some((field, json.get(field)?))) else {
-            return false;
-        };
-        let old = self.root.find(self.doc, &path.with_trailing_token(field));
-        old.and_then(|old| old.to_json(self.doc)).is_ok_and(|old| old != *new)
+        let usual = ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD);
+        for field in list.key_field().into_iter().chain(usual) {
+            let Some(new) = json.get(field).filter(|id| !id.is_null()) else { continue };
+            let old = self.root.find(self.doc, &path.with_trailing_token(field));
+            if let Some(old) = old.and_then(|old| old.to_json(self.doc)).ok().filter(|id| !id.is_null()) {
+                return old != *new;
+            }
+        }
+        false
     }
 
     fn relocate(&mut self, from: &Pointer, path: &Pointer) -> Result<(), JsonError> {

@@ -12,6 +12,7 @@ use crdt_core::tree::NodeId;
 
 use crate::api::read::tree::TreeView;
 use crate::changes::change::{Patch, TreePatch};
+use crate::matching::diff::Hunk;
 use crate::state::State;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::Value;
@@ -155,10 +156,8 @@ impl Comparison {
     }
 
     fn log(&mut self, old: &[Value], new: &[Value]) {
-        let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-        let (old, new) = (&old[prefix..], &new[prefix..]);
-        let suffix = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
-        self.splice(prefix, old.len() - suffix, &new[..new.len() - suffix]);
+        let changed = Hunk::whole(old, new).trimmed(old, new);
+        self.splice(changed.old.start, changed.old.len(), &new[changed.new]);
     }
 
     fn splice(&mut self, index: usize, removed: usize, inserted: &[Value]) {

@@ -20,7 +20,7 @@ const ANNEX_ALL_FROM: usize = 48;
 impl Place<'_> {
     /// The node to which the edits of a child go, in a document with moves.
     #[inline(never)]
-    pub(crate) fn shown_child(&mut self, key: Key) -> NodeIdx {
+    pub(in crate::api::edit) fn shown_child(&mut self, key: Key) -> NodeIdx {
         if let Name::Str(name) = &key.name {
             self.reclaim_key(name, key.ty);
         }
@@ -67,7 +67,7 @@ impl Place<'_> {
 
     /// Makes a key of this map ready for derived events, which know nothing of moves. Returns whether they would show.
     #[cfg(feature = "serde")]
-    pub(crate) fn prepare_derived_key(&mut self, key: &str) -> bool {
+    pub(in crate::api::edit) fn prepare_derived_key(&mut self, key: &str) -> bool {
         for ty in [ContainerType::Map, ContainerType::List, ContainerType::Text] {
             self.reclaim_key(key, ty);
         }
@@ -76,7 +76,7 @@ impl Place<'_> {
     }
 
     /// Deletes the guest that has a name in this map or list, and returns whether there was one.
-    pub(crate) fn delete_guest(&mut self, name: &Name) -> bool {
+    pub(in crate::api::edit) fn delete_guest(&mut self, name: &Name) -> bool {
         let Some(guest) = self.nodes().guest(self.node, name) else { return false };
         self.at_node(guest).delete_record();
         true
@@ -98,7 +98,7 @@ impl Place<'_> {
     }
 
     /// Deletes the guests below this place, which is about to be cleared.
-    pub(crate) fn evict_all(&mut self) {
+    pub(in crate::api::edit) fn evict_all(&mut self) {
         let below = self.nodes().records_below(self.node);
         // These would escape to another of their slots once their homes are gone.
         for resident in below.residents {
@@ -111,7 +111,7 @@ impl Place<'_> {
 
     /// Gives a tombstone to each element below this cleared place that still stores a record which is away. That would
     /// count as its content, with which a concurrent move in its list would bring it back.
-    pub(crate) fn bury_homes(&mut self) {
+    pub(in crate::api::edit) fn bury_homes(&mut self) {
         for absentee in self.nodes().records_below(self.node).absentees {
             let nodes = self.nodes();
             let around = nodes.upwards(absentee).skip(1).take_while(|(node, _)| *node != self.node);
@@ -135,7 +135,11 @@ impl Place<'_> {
 
     /// Inserts an empty container into this list and stores it in the annex, if the list itself is stored too deeply.
     #[inline]
-    pub(crate) fn insert_stored_apart(&mut self, index: usize, ty: ContainerType) -> Option<Dot> {
+    pub(in crate::api::edit) fn insert_stored_apart(
+        &mut self,
+        index: usize,
+        ty: ContainerType,
+    ) -> Option<Dot> {
         if !self.nodes().has_moves() || !ty.nests() || !self.is_stored_beyond(ANNEX_ELEMENTS_FROM) {
             return None;
         }

@@ -6,10 +6,10 @@ use crate::state::nodes::node_ref::Bounds;
 use crate::state::nodes::{NodeIdx, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name};
 
-pub(crate) type Child<'a> = (Cow<'a, Key>, View<'a>);
+pub(in crate::state::nodes) type Child<'a> = (Cow<'a, Key>, View<'a>);
 
 /// Merges the guests of a container with the children that it stores, and leaves out those that are away.
-pub(crate) struct ShownChildren<'a> {
+pub(in crate::state::nodes) struct ShownChildren<'a> {
     nodes: &'a Nodes,
     parent: NodeIdx,
     /// Whether all names are wanted, and not only one.
@@ -21,7 +21,7 @@ pub(crate) struct ShownChildren<'a> {
 impl<'a> ShownChildren<'a> {
     /// The bounds must be one name, or all.
     #[inline(never)]
-    pub(crate) fn new(nodes: &'a Nodes, parent: NodeIdx, bounds: Bounds<'_>) -> Box<Self> {
+    pub(in crate::state::nodes) fn new(nodes: &'a Nodes, parent: NodeIdx, bounds: Bounds<'_>) -> Box<Self> {
         let first = match bounds {
             Bounds::Named(name) => nodes.guest(parent, name).map(|guest| (name, guest)),
             _ => nodes.guests_from(parent, Name::from("")).next(),
@@ -36,7 +36,10 @@ impl<'a> ShownChildren<'a> {
     }
 
     /// The next child in the order of their keys.
-    pub(crate) fn next(&mut self, stored: &mut dyn Iterator<Item = Child<'a>>) -> Option<Child<'a>> {
+    pub(in crate::state::nodes) fn next(
+        &mut self,
+        stored: &mut dyn Iterator<Item = Child<'a>>,
+    ) -> Option<Child<'a>> {
         while self.next_stored.is_none()
             && let Some((key, child)) = stored.next()
         {
@@ -63,6 +66,6 @@ fn keyed(nodes: &Nodes, (name, guest): (&Name, NodeIdx)) -> (Key, NodeIdx) {
 }
 
 /// Whether what a container stores under a key is a part of its content.
-pub(crate) fn shows_stored(nodes: &Nodes, parent: NodeIdx, key: &Key) -> bool {
+pub(in crate::state::nodes) fn shows_stored(nodes: &Nodes, parent: NodeIdx, key: &Key) -> bool {
     key.ty != ContainerType::Moves && nodes.record_stored_at(parent, &key.name, key.ty).is_none()
 }

@@ -74,7 +74,7 @@ struct Record {
 
 /// Only a document with moves has this.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Links {
+pub(in crate::state::nodes) struct Links {
     records: SortedMap<NodeIdx, Box<Record>>,
     /// The records by the names under which they are guests.
     guests: NameIndex,
@@ -98,12 +98,12 @@ pub(crate) struct Links {
 
 impl Links {
     /// Whether a node must keep its number even while it is vacant.
-    pub(crate) fn holds(&self, node: NodeIdx) -> bool {
+    pub(in crate::state::nodes) fn holds(&self, node: NodeIdx) -> bool {
         self.records.contains_key(&node) || self.reserved.has_any_in(node)
     }
 
     /// Makes the records that watch a name resolve again.
-    pub(crate) fn wake(&mut self, parent: NodeIdx, name: &Name) {
+    pub(in crate::state::nodes) fn wake(&mut self, parent: NodeIdx, name: &Name) {
         for record in self.watchers.at(parent, &name.without_generation()) {
             self.dirty.insert(record);
         }

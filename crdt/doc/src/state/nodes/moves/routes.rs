@@ -19,7 +19,7 @@ impl State {
 
     /// Turns a path into the [stored path](Self::stored_path) of a child.
     #[inline]
-    pub(crate) fn descend(&self, path: &mut Path, key: Key) {
+    pub(in crate::state) fn descend(&self, path: &mut Path, key: Key) {
         match self.redirection(path, &key) {
             Some(other) => *path = other,
             None => path.push(key),

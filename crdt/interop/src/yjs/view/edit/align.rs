@@ -1,7 +1,7 @@
 //! Describes elements, embeds and nodes to the [matcher](match_passages), which decides what continues what.
 
 use crdt_core::internal::sorted::SortedMap;
-use crdt_doc::internal::{BLOCK_ID_ATTRIBUTES, Passage, match_passages};
+use crdt_doc::internal::{Passage, block_id, match_passages};
 use crdt_doc::{ElementMatch, Value};
 
 use super::super::tree::{Class, Part};
@@ -108,13 +108,8 @@ fn child(nodes: &[Value]) -> Passage {
     };
     // Nodes without text, such as images, are alike if they are of one type.
     let content = if text.is_empty() { Value::from(kind.clone().into_bytes()) } else { text.into() };
-    Passage { id: id_of(&node), kind, form: canonical(&node), content: (!is_blank).then_some(content) }
-}
-
-fn id_of(node: &Value) -> String {
-    let Some(attrs) = field(node, "attrs") else { return String::new() };
-    let mut ids = BLOCK_ID_ATTRIBUTES.iter().filter_map(|name| field(attrs, name));
-    ids.find(|id| id.as_str() != Some("")).map(canonical).unwrap_or_default()
+    let id = block_id(&node).map(canonical).unwrap_or_default();
+    Passage { id, kind, form: canonical(&node), content: (!is_blank).then_some(content) }
 }
 
 fn is_text(value: &Value) -> bool {

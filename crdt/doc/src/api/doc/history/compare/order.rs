@@ -13,8 +13,7 @@ pub(super) fn kept(old: &[Dot], new: &[Dot]) -> Vec<(usize, usize)> {
     let old_index: SortedMap<Dot, usize> = old.iter().copied().zip(0..).collect();
     let common: Vec<(usize, usize)> =
         new.iter().zip(0..).filter_map(|(id, at_new)| Some((*old_index.get(id)?, at_new))).collect();
-    let in_old: Vec<usize> = common.iter().map(|(at_old, _)| *at_old).collect();
-    longest_ascending(&in_old).into_iter().map(|item| common[item]).collect()
+    longest_ascending(&common)
 }
 
 /// The patches that give `old` the nodes and the shape of `new`.

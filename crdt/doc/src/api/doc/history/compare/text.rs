@@ -8,7 +8,7 @@ use crdt_core::internal::sorted::SortedMap;
 use super::Place;
 use crate::api::read::spans::{Attributes, Spans, TextSpan};
 use crate::changes::change::Patch;
-use crate::reconcile::diff_text;
+use crate::matching::text::diff_text;
 use crate::text::{Extent, Text, TextPatch};
 use crate::value::Scalar;
 

@@ -5,7 +5,9 @@ use crate::state::generation::is_deleted;
 use crate::state::nodes::moves::{Liveness, Witness};
 use crate::state::nodes::{NodeIdx, Nodes, Table, View};
 use crate::state::path::{ContainerType, Key, Name};
-use crate::value::ID_FIELDS;
+
+/// The id fields that can be a witness. The choice is stored, so this list does not follow that of `matching`.
+const WITNESS_FIELDS: [&str; 6] = ["id", "_id", "ID", "Id", "uuid", "guid"];
 
 pub(super) struct Probe<'a> {
     table: &'a Table,
@@ -183,8 +185,8 @@ impl Nodes {
         if self.key(node).item_name().is_some() {
             candidates.push(Witness::Marker);
         }
-        // A field `key` may also be a setting, which users remove.
-        for field in ID_FIELDS.into_iter().filter(|field| *field != "key") {
+        // A field `key` is not among them: it may also be a setting, which users remove.
+        for field in WITNESS_FIELDS {
             let name = self.view(node).current_name(field);
             candidates.push(Witness::Field(Key::new(name, ContainerType::Register)));
         }

@@ -6,26 +6,30 @@ use std::collections::VecDeque;
 
 use crdt_core::internal::sorted::SortedMap;
 
-use super::changes::{is_read_from, origins};
-use crate::matching::identity::{hash, hash_scalar};
+use super::elements::origins;
+use super::identity::{hash, hash_scalar, is_read_from};
+use super::ids::id_of;
+use super::likeness::MAX_CANDIDATES;
 use crate::value::convert::node::Node;
-use crate::value::{ID_FIELDS, Scalar, Value};
+use crate::value::{Scalar, Value};
 
-/// The most records with one value in a field that a new record is compared with.
-const MAX_COMPARED: usize = 16;
+/// What an equal string and another equal value weigh. The sum has to exceed the number of fields, so a task
+/// `{title, done}` is recognized by its title alone, but not by `done`.
+const STRING_WEIGHT: usize = 3;
+const VALUE_WEIGHT: usize = 2;
 
 /// A value that an update has taken from its place.
 #[derive(Clone, Copy)]
-pub(super) struct Taken<'a> {
-    pub(super) stored: &'a Value,
-    pub(super) read: &'a Node,
+pub(crate) struct Taken<'a> {
+    pub(crate) stored: &'a Value,
+    pub(crate) read: &'a Node,
     /// Its key, unless it was an element of a list.
-    pub(super) key: Option<&'a str>,
+    pub(crate) key: Option<&'a str>,
 }
 
 /// The removed records that hold more than was read from them.
 #[derive(Clone, Default)]
-pub(super) struct Removed<'a> {
+pub(crate) struct Removed<'a> {
     /// A record is `None` once a new one has continued it.
     records: Vec<Option<Taken<'a>>>,
     /// The indices of the records, by the hash of each of their plain fields.
@@ -33,9 +37,11 @@ pub(super) struct Removed<'a> {
 }
 
 impl<'a> Removed<'a> {
-    pub(super) fn new(values: &[Taken<'a>], has_more: &dyn Fn(&Value) -> bool) -> Self {
+    pub(crate) fn new(values: &[Taken<'a>], has_more: &dyn Fn(&Value) -> bool) -> Self {
         let mut removed = Removed::default();
-        values.iter().for_each(|taken| _ = removed.add(*taken, has_more));
+        for taken in values {
+            removed.add(*taken, has_more);
+        }
         removed
     }
 
@@ -68,12 +74,12 @@ impl<'a> Removed<'a> {
         has_unknown
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 
     /// Takes the record that a new one continues: the one with its id, or else the one that it resembles most.
-    pub(super) fn take_source(&mut self, new: &Node, key: Option<&str>) -> Option<Taken<'a>> {
+    pub(crate) fn take_source(&mut self, new: &Node, key: Option<&str>) -> Option<Taken<'a>> {
         let fields = identifying_fields(new);
         // Without an id, a record under another key is about something else, such as the role of another user, unless
         // it has several fields and all are equal.
@@ -88,9 +94,9 @@ impl<'a> Removed<'a> {
             while indices.front().is_some_and(|index| self.records[*index].is_none()) {
                 indices.pop_front();
             }
-            // An equal string tells more than an equal number or boolean.
-            let weight = 2 + usize::from(matches!(value, Scalar::Str(string) if !string.is_empty()));
-            let candidates = indices.iter().take(MAX_COMPARED);
+            let is_string = matches!(value, Scalar::Str(string) if !string.is_empty());
+            let weight = if is_string { STRING_WEIGHT } else { VALUE_WEIGHT };
+            let candidates = indices.iter().take(MAX_CANDIDATES);
             for index in candidates.filter(|index| self.records[**index].as_ref().is_some_and(fits)) {
                 *shared.entry(*index).or_default() += weight;
             }
@@ -100,16 +106,11 @@ impl<'a> Removed<'a> {
     }
 }
 
-/// The name and value of the field that identifies a record.
-pub(super) fn id_of(record: &Node) -> Option<(&'static str, &Scalar)> {
-    let Node::Map(entries, ..) = record else { return None };
-    ID_FIELDS.iter().find_map(|field| Some((*field, entries.get(*field)?.as_scalar()?)))
-}
-
 /// The id of a record, or else all its plain fields. Each comes with a hash that only records of one type share.
 fn identifying_fields(record: &Node) -> Vec<(u64, &Scalar)> {
     let Node::Map(entries, ..) = record else { return Vec::new() };
-    let (names, id) = (hash(Vec::from_iter(entries.keys())), id_of(record));
+    let names = hash(Vec::from_iter(entries.keys()));
+    let id = id_of(record);
     let fields = entries.iter().filter(|(name, _)| id.is_none_or(|(id, _)| id == *name));
     let plain = fields.filter_map(|(name, field)| Some((name, field.as_scalar()?)));
     plain.map(|(name, value)| (hash((names, name, hash_scalar(value))), value)).collect()

@@ -1,36 +1,34 @@
-//! Writes a new value in which [movable](super::Shape::movable) records have changed their places.
+//! Writes a new value in which [movable](Shape::movable) records have changed their places.
 //!
 //! The records are lifted out first, and the rest is reconciled without them. Each is then put into its new place, and
 //! reconciled there in the same way.
 
-mod likeness;
-mod search;
-
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
 
-use super::{Shape, write};
-use crate::api::edit::{Destination, MapMut};
+use super::destination;
+use crate::api::edit::MapMut;
+use crate::matching::relocated::{Found, Search};
+use crate::reconcile::shape::Shape;
+use crate::reconcile::write::{Mode, write_node};
 use crate::state::nodes::NodeIdx;
-use crate::state::path::ContainerType;
 use crate::value::Value;
 use crate::value::convert::ValueError;
 use crate::value::convert::node::{ListKind, Node};
-use search::{Found, Search};
 
-/// Like [`write::reconcile_node`], with moves. `old` is the value at `keys`. Returns the new keys of the moved records.
-pub(super) fn reconcile(
+/// Like [`write_node`], with moves. `old` is the value at `keys`. Returns the new keys of the moved records.
+pub(crate) fn reconcile(
     map: &mut MapMut<'_>,
     keys: &[String],
     (old, mut new): (Option<&Value>, Node),
     shape: &Shape,
 ) -> Result<SortedSet<Vec<String>>, ValueError> {
     let Some(old) = old.filter(|_| shape.has_movables()) else {
-        write::reconcile_node(map, keys, new, shape)?;
+        write_node(map, keys, new, shape, Mode::Reconcile)?;
         return Ok(SortedSet::new());
     };
     let placed = shape.with_movables_placed(&mut new, &[&map.keys_to(""), keys].concat());
-    let found = Search::run(old, &new, &placed);
+    let found = Search::run(old, &new, placed.id_fields(), &|keys, has_id| placed.is_movable(keys, has_id));
     let mut records = Vec::new();
     for source in found.sources() {
         // Plain data does not tell a text from a string, or a list from a set.
@@ -38,7 +36,7 @@ pub(super) fn reconcile(
         records.push(path.map(|path| map.0.at(&path).number()));
     }
     if records.iter().all(Option::is_none) {
-        write::reconcile_node(map, keys, new, shape)?;
+        write_node(map, keys, new, shape, Mode::Reconcile)?;
         return Ok(SortedSet::new());
     }
     new.check_depth(map.0.depth() + keys.len()).map_err(|error| error.under_all(keys))?;
@@ -84,17 +82,10 @@ impl Writer<'_> {
     ) -> Result<(), ValueError> {
         let mut arrivals = Vec::new();
         let rest = self.without_arrivals(new, keys, &mut arrivals);
-        write::reconcile_node(map, keys, rest, shape)?;
+        write_node(map, keys, rest, shape, Mode::Reconcile)?;
         // They come in the order of the document, so the indices before each are final.
         for (mut keys, record, new) in arrivals {
-            let Some((last, above)) = keys.split_last() else { continue };
-            let Some(parent) = map.container_at(above) else { continue };
-            let mut parent = map.0.at(&parent);
-            let destination = match (parent.view().ty(), last.parse()) {
-                (ContainerType::List, Ok(index)) => Destination::Index(index),
-                (ContainerType::Map, _) => Destination::Key(last),
-                _ => continue,
-            };
+            let Some((mut parent, destination)) = destination(map, &keys) else { continue };
             parent.put_record(record, destination);
             self.write(map, &mut keys, new, &Shape::new())?;
             self.arrived.insert(keys);

@@ -3,12 +3,16 @@
 //! A missed copy loses an edit, while a false one only makes the writer read again. So a copy may differ a little from
 //! its original.
 
-use crdt::doc::Value;
-use crdt::internal::BLOCK_ID_ATTRIBUTES;
-use crdt::internal::sorted::{SortedMap, SortedSet};
+use crdt_core::internal::sort::LeanSort;
+use crdt_core::internal::sorted::{SortedMap, SortedSet};
 
-/// The fields that identify a record, besides the attributes that identify a block.
-const RECORD_ID_FIELDS: [&str; 3] = ["_id", "guid", "key"];
+use super::Share;
+use super::ids::copy_id_fields;
+use super::likeness::split_words;
+use crate::value::Value;
+
+/// How much of a text a copy keeps. It may correct one word in six, but "Buy bread today" is not "Buy milk today".
+const COPIED: Share = Share(2, 3);
 /// A text of fewer words is part of many others by chance.
 const MIN_WORDS: usize = 3;
 /// A text of more words has enough pairs of them left after a small change.
@@ -19,7 +23,7 @@ const MAX_QUOTED: usize = 60;
 const BREAKS: [char; 2] = ['\n', '\u{fffc}'];
 
 /// Describes one of the `originals` that is among the `inserted` values again.
-pub(super) fn find_copied(originals: &[Value], inserted: &[Value]) -> Option<String> {
+pub fn find_copied(originals: &[Value], inserted: &[Value]) -> Option<String> {
     if originals.is_empty() {
         return None;
     }
@@ -125,7 +129,7 @@ impl<'v> Traces<'v> {
     fn has_pairs(&self, words: &[String]) -> bool {
         let is_here = |pair: &&[String]| self.pairs.contains(&[pair[0].clone(), pair[1].clone()]);
         let found = words.windows(2).filter(is_here).count();
-        words.len() >= MIN_WORDS && 3 * found >= 2 * (words.len() - 1)
+        words.len() >= MIN_WORDS && COPIED.is_reached(found, words.len() - 1)
     }
 
     /// Whether a short text has more than two thirds of its words in common with this one.
@@ -135,11 +139,11 @@ impl<'v> Traces<'v> {
             holders.push(self.short_with.get(word).map_or(&[], Vec::as_slice));
         }
         // Such a text cannot lack a third of the words, so it has one of the rarest third.
-        holders.sort_by_key(|texts| texts.len());
-        holders.truncate(words.len().div_ceil(3));
+        holders.lean_sort_by_key(|texts| texts.len());
+        holders.truncate(words.len() - words.len() * COPIED.0 / COPIED.1);
         holders.into_iter().flatten().any(|index| {
             let text = &self.short[*index];
-            3 * count_common(words, text) > 2 * words.len().max(text.len())
+            COPIED.is_exceeded(count_common(words, text), words.len().max(text.len()))
         })
     }
 }
@@ -154,19 +158,15 @@ fn count_common(words: &[String], others: &[String]) -> usize {
     others.len() - unmatched.len()
 }
 
-fn id_fields() -> impl Iterator<Item = &'static str> {
-    BLOCK_ID_ATTRIBUTES.into_iter().chain(RECORD_ID_FIELDS)
-}
-
 fn id_of(value: &Value) -> Option<String> {
     let fields = value.as_map()?;
-    let mut ids = id_fields().filter_map(|name| fields.get(name));
+    let mut ids = copy_id_fields().filter_map(|name| fields.get(name));
     ids.find(|id| id.as_i64().is_some() || id.as_str().is_some_and(|id| !id.is_empty())).map(Value::to_string)
 }
 
 /// Whether a field has content. Lexical keeps the same few values in the `__` fields of all its nodes.
 fn is_content(field: &str) -> bool {
-    !field.starts_with("__") && id_fields().all(|name| name != field)
+    !field.starts_with("__") && copy_id_fields().all(|name| name != field)
 }
 
 fn fields_of(record: &Value) -> Vec<&String> {
@@ -177,12 +177,7 @@ fn fields_of(record: &Value) -> Vec<&String> {
 fn words_of(value: &Value) -> Vec<String> {
     fn collect(value: &Value, words: &mut Vec<String>) {
         match (value, value.as_str()) {
-            (_, Some(text)) => {
-                // Scripts from U+2E80 on, such as Chinese, have no spaces between their words.
-                for run in text.split(|c: char| !c.is_alphanumeric()) {
-                    words.extend(run.split_inclusive(|c| c >= '\u{2e80}').map(str::to_lowercase));
-                }
-            }
+            (_, Some(text)) => words.extend(split_words(text).map(str::to_lowercase)),
             (Value::Map(entries), _) => {
                 for (_, entry) in entries.iter().filter(|(field, _)| is_content(field)) {
                     collect(entry, words);
@@ -198,14 +193,14 @@ fn words_of(value: &Value) -> Vec<String> {
     words
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "json"))]
 mod tests {
     use serde_json::{Value as Json, json};
 
     use super::find_copied;
-    use crate::content::json::convert::to_value;
 
     fn is_copy(original: Json, inserted: Json) -> bool {
+        let to_value = |json| serde_json::from_value::<crate::Value>(json).unwrap();
         find_copied(&[to_value(original)], &[to_value(inserted)]).is_some()
     }
 

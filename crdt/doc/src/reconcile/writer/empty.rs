@@ -3,6 +3,7 @@
 //! Apps write such values as defaults, or to clear a collection. Neither is meant to discard what others add, so the
 //! write deletes the entries that it has seen, and starts no generation of its key.
 
+use super::leaf;
 use super::map::shown_type;
 use crate::api::edit::MapMut;
 use crate::state::path::ContainerType;
@@ -30,9 +31,7 @@ pub(super) fn put(map: &mut MapMut<'_>, key: &str, new: &Node) {
             map.create_text(key).clear();
         }
         Node::List(..) => {
-            // These show as lists too.
-            use ContainerType::{Log, RwSet, Set, Tree, Values};
-            if matches!(shown_type(map, key), Some(Set | RwSet | Log | Tree | Values)) {
+            if shown_type(map, key).is_some_and(leaf::shows_as_list) {
                 map.remove(key);
             }
             let mut list = map.create_list(key);

@@ -7,9 +7,10 @@ use std::ptr;
 
 use crdt_core::internal::sorted::SortedMap;
 
-use super::excerpt::{Excerpt, Part};
-use super::{Shape, write};
 use crate::api::edit::MapMut;
+use crate::reconcile::part::{Part, path_below};
+use crate::reconcile::shape::Shape;
+use crate::reconcile::write::{Mode, write_node, write_part};
 use crate::state::path::ContainerType;
 use crate::value::Value;
 use crate::value::convert::ValueError;
@@ -17,13 +18,15 @@ use crate::value::convert::node::{Absent, Node};
 
 /// The fields that are more than plain data, for each record in a stored value that has any, or has a list.
 #[derive(Debug, Default)]
-pub(super) struct Containers(SortedMap<*const Value, Vec<(String, Part)>>);
+pub(crate) struct Containers(SortedMap<*const Value, Vec<(String, Part)>>);
 
 impl Containers {
-    /// `part` is what `stored` was read from.
-    pub(super) fn of(stored: &Value, part: &Part) -> Self {
+    /// `stored` is the value at `keys`.
+    pub(crate) fn of(map: &MapMut<'_>, keys: &[String], stored: Option<&Value>) -> Self {
         let mut containers = Containers::default();
-        containers.add(stored, part);
+        if let Some((stored, path)) = stored.zip(path_below(map.0.state(), map.0.path(), keys)) {
+            containers.add(stored, &Part::at(map.0.state(), &path));
+        }
         containers
     }
 
@@ -48,22 +51,22 @@ impl Containers {
         }
     }
 
-    pub(super) fn has(&self, record: &Value) -> bool {
+    pub(crate) fn has(&self, record: &Value) -> bool {
         self.0.contains_key(&ptr::from_ref(record))
     }
 }
 
 /// A field of a moved record.
 #[derive(Debug)]
-pub(super) struct Carried {
+pub(crate) struct Carried {
     keys: Vec<String>,
-    old: Excerpt,
+    old: Part,
     new: Node,
 }
 
 impl Carried {
     /// Finds the fields in a value that is about to be written at `keys`, outer ones first.
-    pub(super) fn find(
+    pub(crate) fn find(
         new: &Node,
         keys: &mut Vec<String>,
         moved: (&[&Value], &Containers),
@@ -81,7 +84,7 @@ impl Carried {
         {
             found.extend(fields.iter().filter_map(|(key, old)| {
                 let keys = [&keys[..], std::slice::from_ref(key)].concat();
-                Some(Carried { keys, old: Excerpt::of(old.clone()), new: entries.get(key)?.clone() })
+                Some(Carried { keys, old: old.clone(), new: entries.get(key)?.clone() })
             }));
         }
         for (key, child) in children {
@@ -92,19 +95,19 @@ impl Carried {
     }
 
     /// The keys that lead to the field.
-    pub(super) fn keys(&self) -> &[String] {
+    pub(crate) fn keys(&self) -> &[String] {
         &self.keys
     }
 
-    pub(super) fn write(self, map: &mut MapMut<'_>, shape: &Shape) -> Result<(), ValueError> {
+    pub(crate) fn write(self, map: &mut MapMut<'_>, shape: &Shape) -> Result<(), ValueError> {
         let path: String =
             self.keys.iter().map(|key| format!("/{}", key.replace('~', "~0").replace('/', "~1"))).collect();
         // The members of a set are stored in another order, so the path may lead elsewhere.
         if !map.find(&path).is_some_and(|written| self.new.matches(&written))
-            || map.restore(&path, &self.old).is_err()
+            || write_part(map, &self.keys, &self.old).is_err()
         {
             return Ok(());
         }
-        write::reconcile_node(map, &self.keys, self.new, shape)
+        write_node(map, &self.keys, self.new, shape, Mode::Reconcile)
     }
 }

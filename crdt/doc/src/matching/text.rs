@@ -1,4 +1,4 @@
-//! [`TextMut::set`]: changes a text to a given string by a diff.
+//! The diff of two texts.
 //!
 //! The diff compares words first. A diff of characters alone would keep stray letters of a rewritten sentence,
 //! and concurrent edits would then land in the middle of the new words.
@@ -7,9 +7,9 @@ use std::ops::Range;
 
 use crdt_core::internal::sorted::SortedMap;
 
-use crate::api::edit::TextMut;
-use crate::matching::diff::{Hunk, hunks, longest_ascending};
-use crate::matching::long_diff::long_hunks;
+use super::Share;
+use super::diff::{Hunk, hunks};
+use super::long_diff::{anchors, long_hunks};
 
 /// The longest run of letters that counts as one word. A longer run is compared character by character.
 const MAX_WORD: usize = 32;
@@ -17,34 +17,12 @@ const MAX_WORD: usize = 32;
 /// The most characters, old and new together, in a run of changed words that is compared again by character.
 const MAX_REFINED: usize = 1_000;
 
-impl TextMut<'_> {
-    /// Changes the text to `new` by inserting and deleting only where the two differ. The characters that stay
-    /// keep their marks and cursors, and concurrent edits among them merge as usual. An equal string writes
-    /// nothing. A long passage that has little in common with the old one replaces it as a whole.
-    ///
-    /// The call reads the whole text. If an editor tells you what has changed, [`replace`](Self::replace) is
-    /// faster and exact.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// alice.transact(0, |tx| tx.text("note").set("Bring a tent."));
-    /// let mut bob = alice.fork(ReplicaId::from_u128(2));
-    /// alice.transact(1, |tx| tx.text("note").set("Please bring a tent!"));
-    /// bob.transact(1, |tx| tx.text("note").set("Bring a large tent."));
-    /// alice.apply(&bob.delta_since(alice.version()))?;
-    /// assert_eq!(alice.get("/note"), Some("Please bring a large tent!".into()));
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
-    pub fn set(&mut self, new: &str) {
-        for (range, inserted) in diff_text(&self.to_string(), new) {
-            self.replace(range, &inserted);
-        }
-    }
-}
+/// A word is replaced as a whole if more of its characters change: "colour" is corrected to "color", but "mountain"
+/// keeps no letter of "stream".
+const MAX_CORRECTED: Share = Share(1, 2);
 
-/// The edits by which [`TextMut::set`] turns `old` into `new`: ranges of characters, each with its replacement.
-/// Apply them in order, because each range is a position in the text after the earlier edits.
+/// The edits by which [`TextMut::set`](crate::TextMut::set) turns `old` into `new`: ranges of characters, each with its
+/// replacement. Apply them in order, because each range is a position in the text after the earlier edits.
 ///
 /// ```
 /// let edits = crdt::doc::diff_text("a red tent", "one red tent!");
@@ -63,20 +41,14 @@ pub fn diff_text(old: &str, new: &str) -> Vec<(Range<usize>, String)> {
 /// of a deleted line for the next one, and move concurrent typing to another line.
 pub fn diff_lines(old: &str, new: &str) -> Vec<(Range<usize>, String)> {
     let lines: [Vec<&str>; 2] = [old, new].map(|text| text.split_inclusive('\n').collect());
-    let mut places: SortedMap<&str, [Vec<usize>; 2]> = SortedMap::new();
-    for (side, lines) in lines.iter().enumerate() {
-        for (index, line) in lines.iter().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-            places.entry(line).or_default()[side].push(index);
-        }
-    }
-    let mut unique = Vec::new();
-    for (to, line) in lines[1].iter().enumerate() {
-        if let Some([[from], [_]]) = places.get(line).map(|places| places.each_ref().map(Vec::as_slice)) {
-            unique.push((*from, to));
-        }
-    }
-    let sources: Vec<usize> = unique.iter().map(|(from, _)| *from).collect();
-    let kept = longest_ascending(&sources).into_iter().map(|index| unique[index]);
+    let mut numbers: SortedMap<&str, u64> = lines[0].iter().copied().zip(0..).collect();
+    // A blank line says nothing about its neighbours, so it gets a number that the other text lacks.
+    numbers.retain(|line, _| !line.trim().is_empty());
+    let numbered = |side: usize| {
+        let unshared = u64::MAX - side as u64;
+        Vec::from_iter(lines[side].iter().map(|line| numbers.get(line).copied().unwrap_or(unshared)))
+    };
+    let kept = anchors(&numbered(1), &numbered(0), 1).into_iter().map(|(to, from)| (from, to));
 
     let (mut edits, mut next, mut offset) = (Vec::new(), (0, 0), 0);
     for (from, to) in kept.chain([(lines[0].len(), lines[1].len())]) {
@@ -126,7 +98,7 @@ fn words<'a>(
     (words, starts)
 }
 
-/// Narrows changed words down to the changed characters if at least half of them stay, as in a correction.
+/// Narrows changed words down to the changed characters if they are a correction.
 fn changed_chars(old: &[char], new: &[char], words: &Hunk) -> Vec<Hunk> {
     let middle = words.trimmed(old, new);
     let total = words.old.len() + words.new.len();
@@ -135,7 +107,7 @@ fn changed_chars(old: &[char], new: &[char], words: &Hunk) -> Vec<Hunk> {
     }
     let numbers = |chars: &[char]| chars.iter().map(|c| u64::from(*c)).collect::<Vec<_>>();
     let fine = hunks(&numbers(&old[middle.old.clone()]), &numbers(&new[middle.new.clone()]));
-    if 2 * fine.iter().map(|hunk| hunk.old.len() + hunk.new.len()).sum::<usize>() > total {
+    if MAX_CORRECTED.is_exceeded(fine.iter().map(|hunk| hunk.old.len() + hunk.new.len()).sum(), total) {
         return vec![middle];
     }
     fine.into_iter().map(|hunk| hunk.within(&middle)).collect()

@@ -12,7 +12,7 @@ use crate::state::path::{ContainerType, Key, Path};
 use crate::value::convert::node::ScalarKind;
 
 /// The type of the container as which a plain value of this kind continues.
-pub(super) fn container_type(kind: ScalarKind) -> Option<ContainerType> {
+pub(crate) fn container_type(kind: ScalarKind) -> Option<ContainerType> {
     match kind {
         ScalarKind::Text => Some(ContainerType::Text),
         ScalarKind::Counter => Some(ContainerType::Counter),
@@ -21,19 +21,19 @@ pub(super) fn container_type(kind: ScalarKind) -> Option<ContainerType> {
 }
 
 /// The note for the container at a path.
-pub(super) fn type_note(container: &Path) -> Delta {
+pub(crate) fn type_note(container: &Path) -> Delta {
     let family = Family::new(Purpose::InitialType, &container.to_bytes());
     derive(family, &VersionVector::new(), &|tx| tx.place(&Path::default()).write_empty_event())
 }
 
-pub(super) fn has_plain_initial_value(state: &State, map: &Path, key: &str) -> bool {
+pub(crate) fn has_plain_initial_value(state: &State, map: &Path, key: &str) -> bool {
     let register = state.shown_register(&state.child_path(map, Key::new(key, ContainerType::Register)));
     let written = register.and_then(|register| register.latest());
     written.is_some_and(|(event, ..)| Purpose::of(event.replica) == Some(Purpose::Initial))
 }
 
 /// The kind that the initial content has given to the plain value under a key.
-pub(super) fn noted_kind(state: &State, map: &Path, key: &str) -> Option<ScalarKind> {
+pub(crate) fn noted_kind(state: &State, map: &Path, key: &str) -> Option<ScalarKind> {
     if !has_plain_initial_value(state, map, key) {
         return None;
     }

@@ -6,11 +6,12 @@
 
 use crdt_core::{Delta, Dot, Hlc, ReplicaId, VersionVector};
 
-use super::excerpt::Part;
-use super::restore::restore_entry;
 use crate::api::doc::derived::derive;
 use crate::api::edit::MapMut;
 use crate::graph::derived::{Family, Purpose};
+use crate::reconcile::part::Part;
+use crate::reconcile::plan::Pair;
+use crate::reconcile::writer::map::write_entry;
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::initial::{Edit, InitialContent, Withdrawal};
@@ -105,7 +106,7 @@ impl Copier<'_> {
         let copy = derive(family, &parents, &|tx| {
             let map = tx.resumed(to, key, generation, stamp.unwrap_or(Hlc::ZERO));
             if let Some(content) = &content {
-                restore_entry(&mut MapMut(map), key, None, content);
+                write_entry(&mut MapMut(map), key, Pair::Known(None, content));
             }
         });
         let Some(author) = copy.spans.first().map(|span| span.replica) else { return };

@@ -6,10 +6,13 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::carried::{Carried, Containers};
-use super::{Excerpt, Shape, changes, relocation, write};
 use crate::api::edit::MapMut;
 use crate::changes::undo::inverse::Inverses;
+use crate::reconcile::changes;
+use crate::reconcile::moves::carried::{Carried, Containers};
+use crate::reconcile::moves::relocation;
+use crate::reconcile::shape::Shape;
+use crate::reconcile::write::{Mode, write_node};
 use crate::value::Value;
 use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
@@ -126,7 +129,7 @@ impl Update<'_> {
         // An undo must not bring such a name back, because it would then count as an edit and hide the alias.
         if let Some(stored) = self.stored.as_ref().filter(|_| self.reads_alias) {
             let earlier = map.0.swap_inverses(Inverses::default());
-            let result = write::reconcile_node(map, &keys, Node::of_value(stored), &Shape::new());
+            let result = write_node(map, &keys, Node::of_value(stored), &Shape::new(), Mode::Reconcile);
             earlier.into_iter().for_each(|earlier| _ = map.0.swap_inverses(earlier));
             result?;
         }
@@ -156,10 +159,7 @@ impl Update<'_> {
         if before.equals(&after) {
             return Ok(None);
         }
-        let containers = LazyCell::new(|| {
-            let both = self.stored.as_ref().zip(Excerpt::below(map.0.state(), map.0.path().clone(), keys));
-            both.map_or_else(Containers::default, |(stored, excerpt)| Containers::of(stored, &excerpt.0))
-        });
+        let containers = LazyCell::new(|| Containers::of(map, keys, self.stored.as_ref()));
         let has_more = |record: &Value| containers.has(record);
         let (node, moved) = changes::apply(self.stored.as_ref(), (&before, &after), &reads_back, &has_more);
         let mut carried = Vec::new();

@@ -7,7 +7,7 @@ use crate::state::path::{ContainerType, Name, Path};
 use crate::value::pointer::keys_of;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Arrangement {
+pub(crate) struct Arrangement {
     /// The container of the excerpt itself, and then all inside it. Outer ones come first.
     containers: Vec<Placed>,
 }
@@ -22,14 +22,14 @@ struct Placed {
 }
 
 /// A lifted record whose old list or map has to be written again before it can go back.
-pub(super) struct Waiting {
-    pub(super) record: NodeIdx,
+pub(crate) struct Waiting {
+    pub(crate) record: NodeIdx,
     /// Where it is in the excerpt.
-    pub(super) keys: Vec<String>,
+    pub(crate) keys: Vec<String>,
 }
 
 impl Arrangement {
-    pub(super) fn of(state: &State, top: Path) -> Self {
+    pub(crate) fn of(state: &State, top: Path) -> Self {
         let mut containers = vec![Placed { home: top, parent: 0, name: Name::from(""), position: 0 }];
         let mut parent = 0;
         while let Some(Placed { home, .. }) = containers.get(parent) {
@@ -53,7 +53,7 @@ impl Arrangement {
 
     /// Moves each container back whose old list or map still exists, and returns the others, outer ones first.
     /// That applies only if the excerpt is of the container at `top`. Anywhere else, restoring it makes a copy.
-    pub(super) fn restore(&self, place: &mut Place<'_>, top: &Path) -> Vec<Waiting> {
+    pub(crate) fn restore(&self, place: &mut Place<'_>, top: &Path) -> Vec<Waiting> {
         let mut waiting = Vec::new();
         if self.containers.first().is_none_or(|first| first.home != *top) {
             return waiting;

@@ -1,21 +1,24 @@
 //! [`Search`]: finds the movable records that a new value has in another place than the old one.
 //!
 //! It goes through both values as reconciling would, and collects what that would delete and what it would create. A
-//! record that is among both has moved.
+//! record that is among both has moved, like the card from `{todo: [{id: 1}], done: []}` to `{todo: [], done: [{id: 1}]}`.
 
 use std::ptr;
 
 use crdt_core::internal::sorted::SortedMap;
 
-use super::super::Shape;
-use super::likeness::Likeness;
-use crate::matching::elements::{self, Sources};
-use crate::matching::identity::{Identity, hash};
+use super::Share;
+use super::elements::{self, Sources};
+use super::identity::{Identity, hash};
+use super::likeness::MAX_CANDIDATES;
 use crate::value::Value;
 use crate::value::convert::node::{ListKind, MapKind, Node};
 
-/// How many parts with one fingerprint are compared. It keeps the search fast among many equal values.
-const MAX_CANDIDATES: usize = 16;
+/// A column and a card may have the same id, so this much of the fields of the one with fewer has to be in the other.
+const SHARED_FIELDS: Share = Share(3, 4);
+
+/// Optional fields come and go, as from `{id, name, due}` to `{id, name, closed}`. So this many equal ones also suffice.
+const MIN_EQUAL_FIELDS: usize = 2;
 
 /// Parts of the two values are known by their addresses.
 fn address<T>(part: &T) -> usize {
@@ -24,7 +27,7 @@ fn address<T>(part: &T) -> usize {
 
 /// The moves between two values, which are numbered.
 #[derive(Default)]
-pub(super) struct Found<'a> {
+pub(crate) struct Found<'a> {
     /// The keys of each moved record in the old value.
     sources: Vec<Vec<String>>,
     /// The number of each move, by the record in the old value and by that in the new one.
@@ -35,26 +38,27 @@ pub(super) struct Found<'a> {
 }
 
 impl<'a> Found<'a> {
-    pub(super) fn sources(&self) -> &[Vec<String>] {
+    pub(crate) fn sources(&self) -> &[Vec<String>] {
         &self.sources
     }
 
-    pub(super) fn move_from(&self, old: &Value) -> Option<usize> {
+    pub(crate) fn move_from(&self, old: &Value) -> Option<usize> {
         self.moves.get(&address(old)).copied()
     }
 
-    pub(super) fn move_to(&self, new: &Node) -> Option<usize> {
+    pub(crate) fn move_to(&self, new: &Node) -> Option<usize> {
         self.moves.get(&address(new)).copied()
     }
 
     /// The old elements of a list, and which of them each new one continues.
-    pub(super) fn matching_of(&self, list: &Node) -> Option<(&'a [Value], &Sources)> {
+    pub(crate) fn matching_of(&self, list: &Node) -> Option<(&'a [Value], &Sources)> {
         let (old, sources) = &self.matchings[*self.lists.get(&address(list))?];
         Some((old, sources))
     }
 }
 
 /// A part of the old or the new value.
+#[derive(Clone)]
 struct Part<'a, T> {
     value: &'a T,
     keys: Vec<String>,
@@ -82,10 +86,6 @@ impl<'a, T> Part<'a, T> {
     fn key(&self) -> Option<&String> {
         self.keys.last().filter(|_| self.is_entry)
     }
-
-    fn duplicate(&self) -> Self {
-        Part { keys: self.keys.clone(), ..*self }
-    }
 }
 
 impl Part<'_, Node> {
@@ -104,15 +104,44 @@ impl Part<'_, Node> {
         }
     }
 
+    /// `None` if the two are of different types.
     fn likeness_to(&self, old: &Part<'_, Value>) -> Option<Likeness> {
-        Likeness::of(old.value, self.value, old.key() == self.key())
+        let has_same_key = old.key() == self.key();
+        let is_unchanged = self.value.matches(old.value);
+        let mut likeness = Likeness { is_unchanged, equal_fields: 0, overlap: 0, has_same_key };
+        let (Value::Map(before), Node::Map(after, ..)) = (old.value, self.value) else {
+            return is_unchanged.then_some(likeness);
+        };
+        let mut shared = 0;
+        for (key, field) in after {
+            if let Some(old_field) = before.get(key) {
+                shared += 1;
+                likeness.equal_fields += usize::from(field.matches(old_field));
+            }
+        }
+        likeness.overlap = 100 * shared / (before.len() + after.len() - shared).max(1);
+
+        let shares_most = SHARED_FIELDS.is_reached(shared, before.len().min(after.len()));
+        let is_alike = shares_most || likeness.equal_fields >= MIN_EQUAL_FIELDS;
+        (is_unchanged || is_alike && !self.value.replaces(old.value)).then_some(likeness)
     }
 }
 
-pub(super) struct Search<'a> {
-    shape: &'a Shape,
+/// How much a new record is like an old one with the same fingerprint. The first field weighs most.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Likeness {
+    is_unchanged: bool,
+    equal_fields: usize,
+    /// The percentage of all their fields that both have.
+    overlap: usize,
+    has_same_key: bool,
+}
+
+pub(crate) struct Search<'a, 's> {
+    /// Whether the part at some keys may move, given whether it has an id.
+    is_movable: &'s dyn Fn(&[String], bool) -> bool,
     identity: Identity<'a>,
-    id_fields: Vec<&'a str>,
+    id_fields: Vec<&'s str>,
     found: Found<'a>,
     /// All parts that reconciling would delete, and their indices by fingerprint.
     gone: Vec<Part<'a, Value>>,
@@ -123,12 +152,17 @@ pub(super) struct Search<'a> {
     claims: SortedMap<u64, Vec<Part<'a, Node>>>,
 }
 
-impl<'a> Search<'a> {
-    pub(super) fn run(old: &'a Value, new: &'a Node, shape: &'a Shape) -> Found<'a> {
+impl<'a, 's> Search<'a, 's> {
+    pub(crate) fn run(
+        old: &'a Value,
+        new: &'a Node,
+        id_fields: Vec<&'s str>,
+        is_movable: &'s dyn Fn(&[String], bool) -> bool,
+    ) -> Found<'a> {
         let mut search = Search {
-            shape,
+            is_movable,
             identity: Identity::new(std::slice::from_ref(new)),
-            id_fields: shape.id_fields(),
+            id_fields,
             found: Found::default(),
             gone: Vec::new(),
             by_fingerprint: SortedMap::new(),
@@ -145,14 +179,10 @@ impl<'a> Search<'a> {
         if new.value.matches(old.value) {
             return;
         }
-        if new.value.replaces(old.value) || self.is_other_record(&old, &new) {
-            self.add_gone(old);
-            self.added.push(new);
-            return;
-        }
+        let is_same = !new.value.replaces(old.value) && !self.is_other_record(&old, &new);
         let is_loose = holds_loosely(new.value);
         match (old.value, new.value) {
-            (Value::Map(before), Node::Map(after, absent, _)) => {
+            (Value::Map(before), Node::Map(after, absent, _)) if is_same => {
                 for (key, value) in before {
                     match after.get(key) {
                         Some(node) => {
@@ -166,15 +196,13 @@ impl<'a> Search<'a> {
                     self.added.push(new.entry(key, node, is_loose));
                 }
             }
-            (Value::List(before), Node::List(after, kind)) if !is_opaque(new.value) => {
+            (Value::List(before), Node::List(after, kind)) if is_same && !is_opaque(new.value) => {
                 let sources = elements::sources(before, after, kind);
-                let mut is_gone = vec![true; before.len()];
                 for (index, node) in after.iter().enumerate() {
                     let Some(from) = sources[index] else {
                         self.added.push(new.element(index, node, is_loose));
                         continue;
                     };
-                    is_gone[from] = false;
                     if !node.matches(&before[from]) {
                         self.compare(
                             old.element(from, &before[from], is_loose),
@@ -182,7 +210,7 @@ impl<'a> Search<'a> {
                         );
                     }
                 }
-                for from in (0..before.len()).filter(|from| is_gone[*from]) {
+                for from in elements::dropped(&sources, before.len()) {
                     self.add_gone(old.element(from, &before[from], is_loose));
                 }
                 if is_loose {
@@ -190,7 +218,7 @@ impl<'a> Search<'a> {
                     self.found.matchings.push((before, sources));
                 }
             }
-            (Value::List(_), Node::List(..)) => {}
+            (Value::List(_), Node::List(..)) if is_same => {}
             _ => {
                 self.add_gone(old);
                 self.added.push(new);
@@ -200,13 +228,13 @@ impl<'a> Search<'a> {
 
     fn is_other_record(&self, old: &Part<'_, Value>, new: &Part<'_, Node>) -> bool {
         let old_id =
-            self.id_of(old, old.value).filter(|_| old.is_loose && self.shape.is_movable(&old.keys, true));
+            self.id_of(old, old.value).filter(|_| old.is_loose && (self.is_movable)(&old.keys, true));
         old_id.is_some() && old_id != self.id_of(new, &new.value.to_value())
     }
 
     fn id_of<T>(&self, part: &Part<'_, T>, record: &Value) -> Option<u64> {
         // A map with one record looks like an enum variant around that, so only a precise pattern selects variants.
-        let may_be_variant = !part.is_entry || self.shape.is_movable(&part.keys, false);
+        let may_be_variant = !part.is_entry || (self.is_movable)(&part.keys, false);
         let entries = record.as_map()?;
         let mut fields =
             self.id_fields.iter().filter(|field| may_be_variant || entries.contains_key(**field));
@@ -217,7 +245,7 @@ impl<'a> Search<'a> {
     fn fingerprints<T>(&self, part: &Part<'_, T>, value: &Value) -> Vec<u64> {
         let id = self.id_of(part, value);
         let may_be_container = value.as_scalar().is_none() || value.as_str().is_some();
-        if !part.is_loose || !may_be_container || !self.shape.is_movable(&part.keys, id.is_some()) {
+        if !part.is_loose || !may_be_container || !(self.is_movable)(&part.keys, id.is_some()) {
             return Vec::new();
         }
         if let Some(id) = id {
@@ -253,10 +281,10 @@ impl<'a> Search<'a> {
             return;
         }
         for index in 0..self.added.len() {
-            self.add_claims(&self.added[index].duplicate());
+            self.add_claims(&self.added[index].clone());
         }
         let mut next = 0;
-        while let Some(new) = self.added.get(next).map(Part::duplicate) {
+        while let Some(new) = self.added.get(next).cloned() {
             next += 1;
             match self.source_of(&new) {
                 Some(source) => self.add_move(source, new),
@@ -267,7 +295,7 @@ impl<'a> Search<'a> {
 
     fn add_claims(&mut self, part: &Part<'a, Node>) {
         for fingerprint in self.fingerprints(part, &part.value.to_value()) {
-            self.claims.entry(fingerprint).or_default().push(part.duplicate());
+            self.claims.entry(fingerprint).or_default().push(part.clone());
         }
         for child in part.children() {
             self.add_claims(&child);
@@ -307,7 +335,7 @@ impl<'a> Search<'a> {
     }
 
     fn add_move(&mut self, source: usize, new: Part<'a, Node>) {
-        let old = self.gone[source].duplicate();
+        let old = self.gone[source].clone();
         let number = self.found.sources.len();
         self.found.sources.push(old.keys.clone());
         self.found.moves.insert(address(old.value), number);

@@ -6,14 +6,13 @@
 use std::mem::discriminant;
 
 use super::list;
-use super::map::Entries;
 use crate::api::edit::MapMut;
 use crate::changes::undo::inverse::Inverse;
 use crate::graph::derived::Purpose;
 use crate::state::path::{ContainerType, Key};
 use crate::text::Text;
 use crate::value::Scalar;
-use crate::value::convert::node::{Absent, ListKind, Node, ScalarKind};
+use crate::value::convert::node::{Absent, Entries, ListKind, Node, ScalarKind};
 
 /// A write that adds more entries to one map is an import.
 const MAX_ADDED: usize = 32;

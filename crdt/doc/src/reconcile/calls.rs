@@ -1,0 +1,7 @@
+//! The public methods that take a path and a whole value.
+
+mod formatted;
+mod put;
+pub(super) mod restore;
+mod slot;
+mod update;

@@ -1,0 +1,51 @@
+//! [`MapPlan`]: which keys of a map go, and which are written.
+
+use super::Pair;
+use crate::reconcile::part::Part;
+use crate::value::Value;
+use crate::value::convert::node::{Absent, Entries, Node};
+
+#[derive(Default)]
+pub(crate) struct MapPlan<'a> {
+    /// The keys that go. One that is only [emptied](Absent::empties) comes with its content.
+    pub(crate) removed: Vec<(&'a str, Option<&'a Value>)>,
+    pub(crate) changed: Vec<(&'a str, Pair<'a>)>,
+    /// The old length and the new map, which tell whether an added entry is a default or a template. An excerpt has neither.
+    pub(crate) context: Option<(usize, &'a Entries, &'a Absent)>,
+}
+
+impl<'a> MapPlan<'a> {
+    /// `None` unless the pair is of maps.
+    pub(crate) fn new(pair: Pair<'a>) -> Option<Self> {
+        let mut plan = MapPlan::default();
+        match pair {
+            Pair::Guessed(Some(Value::Map(old)), Node::Map(new, absent, _)) => {
+                plan.context = Some((old.len(), new, absent));
+                for (key, old) in old.iter().filter(|(key, _)| !new.contains_key(*key) && absent.deletes(key))
+                {
+                    plan.removed.push((key, absent.empties(key, old).then_some(old)));
+                }
+                for (key, new) in new {
+                    plan.add(key, Pair::Guessed(old.get(key), new));
+                }
+            }
+            Pair::Known(old, Part::Map(new)) => {
+                let old = if let Some(Part::Map(old)) = old { Some(old) } else { None };
+                for (key, _) in old.into_iter().flatten().filter(|(key, _)| !new.contains_key(*key)) {
+                    plan.removed.push((key, None));
+                }
+                for (key, new) in new {
+                    plan.add(key, Pair::Known(old.and_then(|old| old.get(key)), new));
+                }
+            }
+            _ => return None,
+        }
+        Some(plan)
+    }
+
+    fn add(&mut self, key: &'a str, pair: Pair<'a>) {
+        if !pair.is_unchanged() {
+            self.changed.push((key, pair));
+        }
+    }
+}
