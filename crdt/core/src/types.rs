@@ -25,9 +25,8 @@
 //! 8. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
 //!
 //! These steps make the type usable in a `Replica`, in a typed document and inside the maps. To offer it in a
-//! `Doc` as well, add a container type in `crdt/doc/src/state/container.rs`, and follow `Counter` through
-//! that crate: editing, reading, patches, undo, conflicts, rebasing and schemas each handle every container. That
-//! extends the document format, and older releases cannot read documents that use the new type.
+//! `Doc` as well, follow the steps in `crdt/doc/src/state/leaf.rs`. That extends the document format, and older
+//! releases cannot read documents that use the new type.
 
 pub mod counter;
 pub mod flag;

@@ -6,7 +6,7 @@
 import { isPlainObject } from '../check.js'
 import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
-import { Expected } from '../generated/bindings.js'
+import { Expected, idFields } from '../generated/bindings.js'
 import { segment } from '../handles/handle.js'
 import { MapHandle } from '../handles/nested.js'
 import { pack, setEntry } from '../packed.js'
@@ -15,8 +15,8 @@ import type { Behaviour, Parts } from './schema.js'
 
 type Field = Behaviour<unknown, unknown, unknown>
 
-/** The fields by which Rust recognizes a record, best first. */
-const ID_FIELDS = ['id', '_id', 'uuid', 'guid', 'key']
+/** The fields by which Rust recognizes a record, best first. They are read once the module is loaded. */
+let knownIdFields: string[] | undefined
 
 /** Writes checked input to the map or list at an address. */
 export function reconcile(engine: Engine, address: string, field: Field, input: unknown): void {
@@ -31,9 +31,9 @@ export function reconcile(engine: Engine, address: string, field: Field, input: 
 }
 
 function idOf(value: unknown): unknown {
-  return isPlainObject(value)
-    ? ID_FIELDS.map((field) => value[field]).find((id) => id !== undefined)
-    : undefined
+  if (!isPlainObject(value)) return undefined
+  knownIdFields ??= idFields()
+  return knownIdFields.map((field) => value[field]).find((id) => id !== undefined)
 }
 
 /** The id of a record, or else its content. */

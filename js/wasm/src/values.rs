@@ -39,6 +39,12 @@ impl Expected {
     }
 }
 
+/// The fields that identify a record, best first.
+#[wasm_bindgen(js_name = idFields)]
+pub fn id_fields() -> Vec<String> {
+    crdt::internal::ID_FIELDS.map(String::from).into()
+}
+
 /// Every other container hides an empty map or list under its key.
 pub(crate) fn is_empty_collection(value: &Value) -> bool {
     match value {
