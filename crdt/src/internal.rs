@@ -8,7 +8,7 @@ pub use crdt_doc::internal::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumbe
 #[cfg(feature = "serde")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{
-    ID_FIELDS, Passage, WEAK_ID_FIELD, block_id, diff_lines, find_copied, match_passages,
+    ID_FIELDS, Passage, block_id, diff_lines, find_copied, is_other_record, match_passages,
 };
 #[cfg(feature = "json")]
 #[doc(no_inline)]

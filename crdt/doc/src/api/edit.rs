@@ -531,13 +531,7 @@ impl Place<'_> {
         if let Some((recorder, state)) = self.doc.recording() {
             recorder.set(Subject::of(state, self.node), &[&member]);
         }
-        self.mutate(|container, cx| match container {
-            Container::Set(set) if put_in => set.insert(member, cx),
-            Container::Set(set) => drop(set.remove(&member, cx)),
-            Container::RwSet(set) if put_in => set.insert(member, cx),
-            Container::RwSet(set) => drop(set.remove(&member, cx)),
-            _ => {}
-        });
+        self.mutate(|container, cx| container.set_member(member, put_in, cx));
     }
 
     pub(crate) fn flag(&mut self, enable: bool) {

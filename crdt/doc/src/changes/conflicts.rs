@@ -38,6 +38,7 @@ use crate::changes::recorder::{Moved, Recorder};
 use crate::graph::derived::Purpose;
 use crate::state::State;
 use crate::state::container::Container;
+use crate::state::leaf::Set;
 use crate::state::list::List;
 use crate::state::marks::{MarkChanges, Placed};
 use crate::state::nodes::{NodeIdx, NodeRef};
@@ -171,17 +172,17 @@ impl ConflictFinder<'_> {
             Container::Counter(counter) => {
                 self.reset_conflict(path, counter, new_events).into_iter().collect()
             }
-            Container::RwSet(set) => {
-                let met = |member: &Scalar, votes| {
-                    self.remove_wins_conflict(path, votes, [member.clone(), Scalar::Null], new_events)
-                };
-                let Some(events) = new_events else {
-                    return set.0.iter().filter_map(|(member, is_in)| met(member, &is_in.0)).collect();
-                };
-                let members = set.0.find(events.iter_ranges(), |dot| events.contains(dot));
-                members.into_iter().filter_map(|member| met(member, &set.0.get(member)?.0)).collect()
-            }
+            // An addition always wins here, and a large set need not be searched.
+            Container::Set(_) => Vec::new(),
             _ => {
+                if let Some(set) = Set::of(container) {
+                    let members = new_events.map_or_else(|| set.written(), |events| set.written_by(events));
+                    let conflict = |member: &Scalar| {
+                        let votes = container.votes(Some(member))?;
+                        self.remove_wins_conflict(path, votes, [member.clone(), Scalar::Null], new_events)
+                    };
+                    return members.into_iter().filter_map(conflict).collect();
+                }
                 let Some(votes) = container.votes(None) else { return Vec::new() };
                 let values = [true, false].map(Scalar::from);
                 self.remove_wins_conflict(path, votes, values, new_events).into_iter().collect()
@@ -399,10 +400,10 @@ impl ConflictFinder<'_> {
             Container::Set(set) => set.member_of(event)?.clone(),
             Container::Counter(counter) => Scalar::from(counter.get()),
             Container::Values(register) => register.candidates().find(|(dot, _)| *dot == event)?.1.clone(),
-            Container::RwSet(set) => {
-                winner(set.0.find(core::iter::once(event.into()), |dot| dot == event))?.1
+            _ => {
+                let events = DotRanges::from_iter([crdt_core::Span::from(event)]);
+                winner(Set::of(container).map(|set| set.written_by(&events)).unwrap_or_default())?.1
             }
-            _ => winner(Vec::new())?.1,
         };
         Some((path, value))
     }

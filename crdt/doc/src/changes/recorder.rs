@@ -35,6 +35,7 @@ use crate::changes::undo::inverse::{Inverse, Inverses};
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
+use crate::state::leaf::Set;
 use crate::state::marks::MarkChanges;
 use crate::state::nodes::{NodeIdx, Nodes, View};
 use crate::state::path::{ContainerType, Name};
@@ -43,7 +44,7 @@ use crate::text::TextPatch;
 use crate::value::{Scalar, Value};
 use list_diff::{ListDiff, LogDiff};
 use merges::Merged;
-use set_diff::{Set, SetDiff};
+use set_diff::SetDiff;
 use tree_diff::TreeDiff;
 
 pub(crate) use crate::changes::moves::recording::settle_links;

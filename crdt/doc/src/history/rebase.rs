@@ -314,13 +314,8 @@ impl Finder<'_> {
 
     fn removal(&mut self, path: &Path, still: &Container) {
         let here = self.stale.container(path.keys());
-        if let Container::Set(set) = still {
-            for member in set.iter().filter(|member| !here.is_some_and(|here| here.has_member(member))) {
-                self.note_write(path, LeafWrite::Member { member: member.clone(), put_in: false }, None);
-            }
-        } else if let (Container::RwSet(set), Some(Container::RwSet(here))) = (still, here) {
-            // Members that were removed by name are found by that; these were removed with the key.
-            for member in set.iter().filter(|member| here.0.get(member).is_none()) {
+        if let Some(members) = still.members_removed_in(here) {
+            for member in members {
                 self.note_write(path, LeafWrite::Member { member: member.clone(), put_in: false }, None);
             }
         } else if here.is_none() && self.stale.pointer(path).is_some() {

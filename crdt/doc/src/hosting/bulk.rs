@@ -7,6 +7,7 @@ use crate::api::doc::Doc;
 use crate::encoding::delta::decode;
 use crate::encoding::history::without_history;
 use crate::state::container::Container;
+use crate::state::leaf::Set;
 use crate::state::nodes::NodeRef;
 use crate::value::Scalar;
 
@@ -49,10 +50,8 @@ fn values_in(container: &Container) -> usize {
     match container {
         Container::Register(register) => register.candidates().map(|(.., value)| size(value)).sum(),
         Container::Values(values) => values.iter().map(size).sum(),
-        Container::Set(set) => set.iter().map(size).sum(),
-        Container::RwSet(set) => set.iter().map(size).sum(),
         Container::Log(log) => log.iter().map(size).sum(),
-        _ => 0,
+        _ => Set::of(container).map_or(0, |set| set.members().map(size).sum()),
     }
 }
 

@@ -19,6 +19,7 @@ mod passages;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::mem::discriminant;
+use std::slice::from_ref;
 
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedMap;
@@ -26,6 +27,7 @@ use crdt_core::internal::sorted::SortedMap;
 use super::diff::{hunks, longest_ascending};
 use super::identity::{Identity, Ids, is_read_from};
 use super::likeness::{Clue, Profile, Rank};
+use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD};
 use crate::value::Value;
 use crate::value::convert::node::{ListKind, Node};
 
@@ -72,6 +74,21 @@ pub fn match_elements(old: &[Value], new: &[Value]) -> Vec<ElementMatch> {
 /// ```
 pub fn match_elements_by(old: &[Value], new: &[Value], key: &str) -> Vec<ElementMatch> {
     element_matches(old, new, Some(key))
+}
+
+/// Whether `new` is another record than `old`, although the writer has put it into the same place. Without an id on
+/// both sides, that place decides.
+pub fn is_other_record(old: &Value, new: &Value, key: Option<&str>, is_element: bool) -> bool {
+    let node = [Node::of_value(new)];
+    let identity = Identity::new(&node);
+    // Under a key, a map with one entry is more likely a collection than a variant, and `key` is a setting.
+    let has = |record: &Value, field: &str| {
+        record.as_map().is_some_and(|fields| fields.contains_key(field))
+            || is_element && identity.id(record, field).is_some()
+    };
+    let usual = ID_FIELDS.into_iter().filter(|field| is_element || *field != WEAK_ID_FIELD);
+    let has_ids = key.into_iter().chain(usual).any(|field| has(old, field) && has(new, field));
+    has_ids && element_matches(from_ref(old), from_ref(new), key) == [ElementMatch::New]
 }
 
 fn element_matches(old: &[Value], new: &[Value], key: Option<&str>) -> Vec<ElementMatch> {

@@ -7,8 +7,8 @@ use crate::value::{Scalar, Value};
 /// The fields that identify a record if no key is named, best first.
 pub const ID_FIELDS: [&str; 7] = ["id", "_id", "ID", "Id", "uuid", "guid", WEAK_ID_FIELD];
 
-/// This field may also be a setting, a hotkey or the key of a song. Its change alone does not make another record.
-pub const WEAK_ID_FIELD: &str = "key";
+/// This field may also be a setting, a hotkey or the key of a song. It counts only in a list in which it is unique.
+pub(crate) const WEAK_ID_FIELD: &str = "key";
 
 /// The attributes in which editors keep the id of a block.
 pub(crate) const BLOCK_ID_ATTRIBUTES: [&str; 6] = ["id", "uid", "uuid", "blockId", "block_id", "data-id"];
@@ -34,7 +34,7 @@ pub(crate) fn id_of(record: &Node) -> Option<(&'static str, &Scalar)> {
     ID_FIELDS.iter().find_map(|field| Some((*field, entries.get(*field)?.as_scalar()?)))
 }
 
-/// The field whose value shows that `after` is another record than `before`. A blank id has not been assigned yet.
+/// The field that shows `update` that a key holds another record now. A blank id has not been assigned yet.
 #[cfg(feature = "serde")]
 pub(crate) fn changed_id(before: &Node, after: &Node) -> Option<&'static str> {
     let ((field, old), (other, new)) = id_of(before).zip(id_of(after))?;

@@ -307,7 +307,19 @@ impl Container {
                     }
                 }
             }
-            _ => {}
+            Container::Empty
+            | Container::Map(_)
+            | Container::Set(_)
+            | Container::Counter(_)
+            | Container::Flag(_)
+            | Container::Values(_)
+            | Container::Max(_)
+            | Container::Min(_)
+            | Container::DwFlag(_)
+            | Container::RwSet(_)
+            | Container::EmptyList(_)
+            | Container::EmptyMap(_)
+            | Container::Deleted(_) => {}
         }
     }
 }

@@ -6,8 +6,8 @@
 //! To add a leaf type, given its CRDT:
 //!
 //! 1. `state/path.rs`: append it to `container_types!`, and include it in `in_maps` and the `is_` methods that apply.
-//! 2. `state/container.rs`: add it to `containers!`, and to `each_stamp` if it has timestamps.
-//! 3. Here: add it to `leaf` and `recreate`, and to each other method whose last arm is wrong for it.
+//! 2. `state/container.rs`: add it to `containers!` and `each_stamp`.
+//! 3. Here: add it to `leaf` and `recreate`, and to each other method whose last arm is wrong for it. A set also joins [`Set`].
 //! 4. `api/edit/map.rs`: give `MapMut` a method that opens it.
 //! 5. `api/schema/leaf.rs`: declare its field type, and export that in `api/schema.rs`.
 //! 6. `reconcile/writer/leaf.rs`: say how it takes a new value.
@@ -15,8 +15,10 @@
 
 use std::collections::BTreeMap;
 
+use crdt_core::context::DotRanges;
 use crdt_core::dots::{Cx, DotSet, DotStore};
 use crdt_core::internal::sort::LeanSort;
+use crdt_core::set::{AwSet, RwSet};
 use crdt_core::{Dot, Hlc, VersionVector};
 
 use super::container::Container;
@@ -43,6 +45,10 @@ pub(crate) enum LeafWrite {
 }
 
 impl ContainerType {
+    pub(crate) fn is_set(self) -> bool {
+        matches!(self, Self::Set | Self::RwSet)
+    }
+
     /// Emits the writes that make an empty leaf of this type show `value`.
     pub(crate) fn recreate(self, value: &Value, emit: &mut dyn FnMut(LeafWrite)) {
         let mut items = value.as_list().unwrap_or_default().iter().filter_map(Value::as_scalar).cloned();
@@ -115,11 +121,7 @@ impl Container {
 
     /// Whether the container is a set with this member.
     pub(crate) fn has_member(&self, member: &Scalar) -> bool {
-        match self {
-            Container::Set(set) => set.contains(member),
-            Container::RwSet(set) => set.contains(member),
-            _ => false,
-        }
+        Set::of(self).is_some_and(|set| set.contains(member))
     }
 
     /// The number that a max or min register shows.
@@ -199,6 +201,16 @@ impl Container {
         }
     }
 
+    pub(crate) fn set_member(&mut self, member: Scalar, put_in: bool, cx: &mut Cx) {
+        match self {
+            Container::Set(set) if put_in => set.insert(member, cx),
+            Container::Set(set) => drop(set.remove(&member, cx)),
+            Container::RwSet(set) if put_in => set.insert(member, cx),
+            Container::RwSet(set) => drop(set.remove(&member, cx)),
+            _ => {}
+        }
+    }
+
     #[inline]
     pub(crate) fn set_flag(&mut self, enable: bool, cx: &mut Cx) {
         match self {
@@ -256,6 +268,17 @@ impl Container {
         }
     }
 
+    /// The members of this part of a set that `ours` has removed without a tombstone, which [`replay`](Self::replay)
+    /// would find. `None` if the leaf has to be removed as a whole.
+    pub(crate) fn members_removed_in(&self, ours: Option<&Container>) -> Option<Vec<&Scalar>> {
+        let ours = match self {
+            Container::RwSet(_) => ours?,
+            _ => ours.unwrap_or(&Container::Empty),
+        };
+        let is_removed = |member: &&Scalar| !ours.has_member(member) && ours.votes(Some(member)).is_none();
+        Some(Set::of(self)?.members().filter(is_removed).collect())
+    }
+
     /// Whether a log, max register or min register was removed and then written again. If so, `theirs` still
     /// has content that this replica had `seen` and discarded.
     pub(crate) fn was_reset(&self, theirs: &Container, seen: &VersionVector) -> bool {
@@ -264,5 +287,83 @@ impl Container {
         }
         let Some(ours) = self.number() else { return false };
         theirs.ranked().into_iter().any(|(n, dot)| seen.contains(dot) && self.prefers(n, ours))
+    }
+}
+
+/// A set of either kind.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Set<'a> {
+    AddWins(&'a AwSet<Scalar>),
+    RemoveWins(&'a RwSet<Scalar>),
+}
+
+impl<'a> Set<'a> {
+    pub(crate) fn of(container: &'a Container) -> Option<Self> {
+        match container {
+            Container::Set(set) => Some(Set::AddWins(set)),
+            Container::RwSet(set) => Some(Set::RemoveWins(set)),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn members(self) -> impl Iterator<Item = &'a Scalar> {
+        let (add_wins, remove_wins) = match self {
+            Set::AddWins(set) => (Some(set.iter()), None),
+            Set::RemoveWins(set) => (None, Some(set.iter())),
+        };
+        add_wins.into_iter().flatten().chain(remove_wins.into_iter().flatten())
+    }
+
+    /// The events that have added a member.
+    pub(crate) fn writers(self, member: &Scalar) -> Vec<Dot> {
+        match self {
+            Set::AddWins(set) => set.writers(member).collect(),
+            Set::RemoveWins(set) => set
+                .0
+                .get(member)
+                .into_iter()
+                .flat_map(|votes| votes.0.0.iter())
+                .map(|(dot, ())| dot)
+                .collect(),
+        }
+    }
+
+    pub(crate) fn len(self) -> usize {
+        match self {
+            Set::AddWins(set) => set.len(),
+            Set::RemoveWins(set) => set.len(),
+        }
+    }
+
+    /// The present and removed members that these events wrote.
+    pub(crate) fn written_by(self, events: &DotRanges) -> Vec<&'a Scalar> {
+        let contains = |dot| events.contains(dot);
+        match self {
+            Set::AddWins(set) => set.0.find(events.iter_ranges(), contains),
+            Set::RemoveWins(set) => set.0.find(events.iter_ranges(), contains),
+        }
+    }
+
+    /// All present and removed members.
+    pub(crate) fn written(self) -> Vec<&'a Scalar> {
+        match self {
+            Set::AddWins(set) => set.iter().collect(),
+            Set::RemoveWins(set) => set.0.iter().map(|(member, _)| member).collect(),
+        }
+    }
+
+    pub(crate) fn contains(self, member: &Scalar) -> bool {
+        match self {
+            Set::AddWins(set) => set.contains(member),
+            Set::RemoveWins(set) => set.contains(member),
+        }
+    }
+
+    /// The number of members that are less than `member`.
+    pub(crate) fn rank(self, member: &Scalar) -> usize {
+        match self {
+            Set::AddWins(set) => set.0.rank(member),
+            Set::RemoveWins(set) => set.rank(member),
+        }
     }
 }

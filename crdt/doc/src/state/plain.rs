@@ -9,6 +9,7 @@ use crdt_core::register::LwwRegister;
 use super::State;
 use super::container::Container;
 use super::path::{ContainerType, Key, Path};
+use crate::state::leaf::Set;
 use crate::value::Scalar;
 
 impl State {
@@ -70,12 +71,7 @@ impl State {
 
     /// The members of the set at a path, in order.
     pub(crate) fn members(&self, path: &Path) -> impl Iterator<Item = &Scalar> + use<'_> {
-        let (add_wins, remove_wins) = match self.container(path.keys()) {
-            Some(Container::Set(set)) => (Some(set.iter()), None),
-            Some(Container::RwSet(set)) => (None, Some(set.iter())),
-            _ => (None, None),
-        };
-        let mut stored = add_wins.into_iter().flatten().chain(remove_wins.into_iter().flatten());
+        let mut stored = self.container(path.keys()).and_then(Set::of).into_iter().flat_map(Set::members);
         let mut merged = self.plain_members(path);
         if !merged.is_empty() {
             merged.extend(&mut stored);
@@ -87,11 +83,9 @@ impl State {
 
     /// The number of members of the set at a path.
     pub(crate) fn member_count(&self, path: &Path) -> usize {
-        match self.container(path.keys()).filter(|_| self.plain_members(path).is_empty()) {
-            Some(Container::Set(set)) => set.len(),
-            Some(Container::RwSet(set)) => set.len(),
-            _ => self.members(path).count(),
-        }
+        let set =
+            self.container(path.keys()).and_then(Set::of).filter(|_| self.plain_members(path).is_empty());
+        set.map_or_else(|| self.members(path).count(), Set::len)
     }
 
     /// Whether the set at a path has a member.

@@ -59,10 +59,16 @@ fn a_record_with_another_id_does_not_get_the_edits_of_the_one_that_it_replaces()
 
 #[test]
 fn a_patch_and_a_put_agree_on_which_record_is_another() {
-    for field in ["id", "_id", "ID", "Id", "uuid", "guid"] {
-        for (old_id, is_same) in [(json!("a"), false), (json!("b"), true), (Value::Null, true)] {
+    for field in ["id", "_id", "ID", "Id", "uuid", "guid", "key"] {
+        let olds = [
+            (json!("a"), "tea", false),
+            (json!("b"), "tea", true),
+            (Value::Null, "tea", true),
+            (Value::Null, "bread", false),
+        ];
+        for (old_id, old_name, is_same) in olds {
             for (kind, is_put) in KINDS.into_iter().flat_map(|kind| [(kind, true), (kind, false)]) {
-                let mut a = create(kind, json!({"list": [{field: old_id, "name": "tea"}]}));
+                let mut a = create(kind, json!({"list": [{field: old_id, "name": old_name}]}));
                 let mut b = fork(&a, 2);
                 let mut new = json!({field: "b", "name": "tea"});
                 if is_put {

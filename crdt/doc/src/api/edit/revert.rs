@@ -11,6 +11,7 @@ use crate::changes::recorder::Subject;
 use crate::changes::undo::inverse::{Inverse, Write};
 use crate::state::authorship::is_foreign;
 use crate::state::container::Container;
+use crate::state::leaf::Set;
 use crate::value::Scalar;
 
 impl Place<'_> {
@@ -121,11 +122,10 @@ impl Place<'_> {
         self.undoable(|place| Inverse::rewrite(&written, &place.path()));
         if let Some((recorder, state)) = self.doc.recording() {
             let subject = Subject::of(state, self.node);
-            match &written {
-                Container::Log(_) => recorder.log(subject, core::iter::once(event)),
-                Container::Set(set) => recorder.set(subject, &Vec::from_iter(set.iter())),
-                Container::RwSet(set) => recorder.set(subject, &Vec::from_iter(set.iter())),
-                _ => {}
+            if let Some(set) = Set::of(&written) {
+                recorder.set(subject, &Vec::from_iter(set.members()));
+            } else if written.log().is_some() {
+                recorder.log(subject, core::iter::once(event));
             }
         }
         self.mutate(|container, cx| {

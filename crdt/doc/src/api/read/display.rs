@@ -2,13 +2,14 @@
 
 use std::fmt::{self, Formatter};
 
-use crdt_core::dots::{DotSet, DotStore};
+use crdt_core::dots::DotStore;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::register::LwwRegister;
 use crdt_core::{Dot, ReplicaId};
 
 use crate::state::State;
 use crate::state::container::Container;
+use crate::state::leaf::Set;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::{Scalar, Value};
 
@@ -95,15 +96,15 @@ fn text(f: &mut Formatter<'_>, state: &State, path: &Path) -> fmt::Result {
 
 /// A value that has nothing below it, with its writers.
 fn leaf(f: &mut Formatter<'_>, container: &Container) -> fmt::Result {
+    if let Some(set) = Set::of(container) {
+        let writers = |member| set.writers(member).iter().map(|dot| dot.replica).collect();
+        return several(f, set.members().map(|member| (member, writers(member))));
+    }
     match container {
         Container::Register(register) => latest(f, register),
         Container::Counter(counter) => {
             write!(f, " {}", counter.get())?;
             shares(f, counter.by_replica())
-        }
-        Container::Set(set) => {
-            let member = |member| (member, set.writers(member).map(|dot| dot.replica).collect());
-            several(f, set.iter().map(member))
         }
         Container::Values(register) => {
             several(f, register.candidates().map(|(dot, value)| (value, vec![dot.replica])))
@@ -114,11 +115,6 @@ fn leaf(f: &mut Formatter<'_>, container: &Container) -> fmt::Result {
                 write!(f, "{} {n}{}", if i > 0 { ", over" } else { "" }, By(&[dot.replica]))?;
             }
             Ok(())
-        }
-        Container::RwSet(set) => {
-            let writers = |dots: &DotSet| dots.iter().map(|(dot, ())| dot.replica).collect();
-            let members = set.0.iter().filter(|(member, _)| set.contains(member));
-            several(f, members.map(|(member, is_in)| (member, writers(&is_in.0.0))))
         }
         Container::Log(log) => {
             for (i, (stamp, dot, entry)) in log.stamped().enumerate() {

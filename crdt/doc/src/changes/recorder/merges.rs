@@ -6,10 +6,10 @@ use crdt_core::Dot;
 use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 
-use super::set_diff::Set;
 use super::{Recorder, Subject};
 use crate::state::State;
 use crate::state::container::Container;
+use crate::state::leaf::Set;
 use crate::state::list::List;
 use crate::state::nodes::{Join, NodeIdx};
 use crate::state::path::{ContainerType, Key};
@@ -86,7 +86,7 @@ impl Recorder {
                 let moved = Moved { placed: theirs.placed().collect(), gave_way: ours.gave_way().collect() };
                 self.merged.moved.insert(here.node, moved);
             }
-            ContainerType::Set | ContainerType::RwSet => {
+            ty if ty.is_set() => {
                 let [ours, theirs] = containers().map(|side| side.and_then(Set::of));
                 let mut members = theirs.map(Set::written).unwrap_or_default();
                 members.extend(ours.into_iter().flat_map(|ours| ours.written_by(ended())));

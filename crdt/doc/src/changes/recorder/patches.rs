@@ -8,13 +8,13 @@ use crdt_core::log::Log;
 use crdt_core::{Dot, Span};
 
 use super::list_diff::{Splice, common};
-use super::set_diff::Set;
 use super::set_values::SetValues;
 use super::visibility::Visibility;
 use super::{Diff, Record, Recorder, marks_diff};
 use crate::changes::change::Patch;
 use crate::state::State;
 use crate::state::container::Container;
+use crate::state::leaf::Set;
 use crate::state::marks::{Index, MarkChanges};
 use crate::state::nodes::{NodeIdx, View};
 use crate::state::path::{ContainerType, Key};

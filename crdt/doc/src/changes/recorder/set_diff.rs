@@ -1,71 +1,13 @@
 //! [`SetDiff`]: computes what a transaction or merge changed in a set.
 
-use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::SortedMap;
-use crdt_core::set::{AwSet, RwSet};
 
 use crate::changes::change::Patch;
-use crate::state::container::Container;
+use crate::state::leaf::Set;
 use crate::value::Scalar;
 
 /// The largest set whose changes are reported by its whole new value.
 const MAX_WHOLE_SET: usize = 64;
-
-/// A set of either kind.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Set<'a> {
-    AddWins(&'a AwSet<Scalar>),
-    RemoveWins(&'a RwSet<Scalar>),
-}
-
-impl<'a> Set<'a> {
-    pub(super) fn of(container: &'a Container) -> Option<Self> {
-        match container {
-            Container::Set(set) => Some(Set::AddWins(set)),
-            Container::RwSet(set) => Some(Set::RemoveWins(set)),
-            _ => None,
-        }
-    }
-
-    fn len(self) -> usize {
-        match self {
-            Set::AddWins(set) => set.len(),
-            Set::RemoveWins(set) => set.len(),
-        }
-    }
-
-    /// The present and removed members that these events wrote.
-    pub(super) fn written_by(self, events: &DotRanges) -> Vec<&'a Scalar> {
-        let contains = |dot| events.contains(dot);
-        match self {
-            Set::AddWins(set) => set.0.find(events.iter_ranges(), contains),
-            Set::RemoveWins(set) => set.0.find(events.iter_ranges(), contains),
-        }
-    }
-
-    /// All present and removed members.
-    pub(super) fn written(self) -> Vec<&'a Scalar> {
-        match self {
-            Set::AddWins(set) => set.iter().collect(),
-            Set::RemoveWins(set) => set.0.iter().map(|(member, _)| member).collect(),
-        }
-    }
-
-    fn contains(self, member: &Scalar) -> bool {
-        match self {
-            Set::AddWins(set) => set.contains(member),
-            Set::RemoveWins(set) => set.contains(member),
-        }
-    }
-
-    /// The number of members that are less than `member`.
-    fn rank(self, member: &Scalar) -> usize {
-        match self {
-            Set::AddWins(set) => set.0.rank(member),
-            Set::RemoveWins(set) => set.rank(member),
-        }
-    }
-}
 
 /// The state of the touched part of a set before a change.
 #[derive(Clone, Debug)]

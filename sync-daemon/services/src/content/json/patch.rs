@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use crdt::doc::{Scalar, Value};
-use crdt::internal::{ID_FIELDS, WEAK_ID_FIELD};
+use crdt::internal::is_other_record;
 use json_patch::jsonptr::{Pointer, PointerBuf};
 use json_patch::{PatchOperation, TestOperation};
 use serde_json::{Map, Value as Json};
@@ -238,7 +238,7 @@ impl Patcher<'_> {
             return self.add_json(path, json);
         }
         // Concurrent edits of a record must not end up in another record that takes its place.
-        if self.has_other_id(path, json) {
+        if self.has_other_id(path, json)? {
             self.take(path)?;
             return self.add_json(path, json);
         }
@@ -251,18 +251,15 @@ impl Patcher<'_> {
         Ok(())
     }
 
-    /// As in a PUT, the first id that both records have decides. Null is no id.
-    fn has_other_id(&mut self, path: &Pointer, json: &Json) -> bool {
-        let list = self.options.at(path.parent().unwrap_or(Pointer::root()));
-        let usual = ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD);
-        for field in list.key_field().into_iter().chain(usual) {
-            let Some(new) = json.get(field).filter(|id| !id.is_null()) else { continue };
-            let old = self.root.find(self.doc, &path.with_trailing_token(field));
-            if let Some(old) = old.and_then(|old| old.to_json(self.doc)).ok().filter(|id| !id.is_null()) {
-                return old != *new;
-            }
+    fn has_other_id(&mut self, path: &Pointer, json: &Json) -> Result<bool, JsonError> {
+        if !json.is_object() {
+            return Ok(false);
         }
-        false
+        let parent = path.parent().unwrap_or(Pointer::root());
+        let is_element = matches!(self.root.find(self.doc, parent)?, Draft::List(_));
+        let old = convert::to_value(self.root.find(self.doc, path)?.to_json(self.doc)?);
+        let new = convert::to_value(json.clone());
+        Ok(is_other_record(&old, &new, self.options.at(parent).key_field(), is_element))
     }
 
     fn relocate(&mut self, from: &Pointer, path: &Pointer) -> Result<(), JsonError> {
