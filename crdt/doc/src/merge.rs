@@ -41,7 +41,7 @@ use crate::state::nodes::{Join, NodeIdx, WrittenNodes};
 use crate::state::path::{ContainerType, Path};
 use crate::text::{Op, Ops};
 use clock_skew::ClockLimit;
-use diff::{Diff, TextEdits};
+use diff::{Apart, Diff};
 use run_index::RunIndex;
 use validate::{UNKNOWN_ANCHOR, Validator, validate_spans};
 
@@ -93,7 +93,7 @@ impl<'a> Merge<'a> {
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
-        let result = self.validate_and_join(delta, &[], latest_ms, source);
+        let result = self.validate_and_join(delta, None, latest_ms, source);
         // A rejected delta may have named nodes, too. An open transaction frees them when it ends.
         if self.is_reported {
             self.state.nodes_mut().sweep();
@@ -101,18 +101,26 @@ impl<'a> Merge<'a> {
         result
     }
 
-    /// `texts_apart` are the text operations of a delta that was encoded without them.
+    /// Like [`apply`](Self::apply), for the snapshot of a peer that has been decoded already.
+    pub(crate) fn apply_decoded(&mut self, delta: &Delta, snapshot: State) -> Result<Applied, ApplyError> {
+        validate_spans(self.state, &delta.spans)?;
+        let result = self.apply_snapshot(delta, Some(Box::new(snapshot)), u64::MAX, Source::Peer);
+        self.state.nodes_mut().sweep();
+        result
+    }
+
+    /// `apart` has what the delta was encoded without.
     #[inline]
     fn validate_and_join(
         &mut self,
         delta: &Delta,
-        texts_apart: &[TextEdits<'_>],
+        apart: Option<&mut Apart<'_>>,
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
         if is_snapshot(delta) {
             validate_spans(self.state, &delta.spans)?;
-            return self.apply_snapshot(delta, latest_ms, source);
+            return self.apply_snapshot(delta, None, latest_ms, source);
         }
         if delta.is_known_to(self.state.version()) {
             return Ok(Applied::default());
@@ -129,8 +137,11 @@ impl<'a> Merge<'a> {
             }
         };
         let mut body = Body::default();
-        for (path, ops) in texts_apart {
-            body.texts.push((path.clone(), Ops::from_slice(ops)));
+        if let Some(apart) = apart {
+            body.removals_apart = Some(Box::new(std::mem::take(&mut apart.removals)));
+            for (path, ops) in &apart.texts {
+                body.texts.push((path.clone(), Ops::from_slice(ops)));
+            }
         }
         decode_into(&mut body, delta, table)?;
         let ordered = self.state.graph().order(&delta.spans, &body.parents).map_err(|error| match error {
@@ -352,6 +363,7 @@ impl<'a> Merge<'a> {
     fn apply_snapshot(
         &mut self,
         delta: &Delta,
+        decoded: Option<Box<State>>,
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
@@ -360,7 +372,10 @@ impl<'a> Merge<'a> {
         if known && delta.body.first().is_some_and(|flags| flags & SHALLOW == 0) {
             return Ok(Applied::default());
         }
-        let mut snapshot = decode_snapshot(delta)?;
+        let mut snapshot = match decoded {
+            Some(snapshot) => *snapshot,
+            None => decode_snapshot(delta)?,
+        };
         if !snapshot.version().covers(&here) && !self.descends_from_horizon(&mut snapshot) {
             self.carry_derived_events_into(&mut snapshot)?;
         }
@@ -379,9 +394,9 @@ impl<'a> Merge<'a> {
             },
         )?;
         if !here.is_empty() && here.covers(snapshot.forgotten()) {
-            let (missing, texts) = Diff::new(&snapshot, &here).events_and_texts();
+            let (missing, mut apart) = Diff::new(&snapshot, &here).events_apart();
             snapshot.check().map_err(|Damaged(error)| ApplyError::Invalid(error))?;
-            return self.validate_and_join(&missing, &texts, u64::MAX, source);
+            return self.validate_and_join(&missing, Some(&mut apart), u64::MAX, source);
         }
         Ok(self.replace(snapshot))
     }

@@ -277,6 +277,11 @@ impl RemovalLog {
                 part.push((by, removal.clone()));
             });
         }
+        // A replica that is far behind lacks all entries, and copying their union is faster than forming it again.
+        if part.len() > 1 && part.len() == self.len() {
+            let entries = SortedMap::from_sorted(part);
+            return RemovalLog { entries, ended: self.ended.clone(), replaced: self.replaced.clone() };
+        }
         if part.is_empty() { RemovalLog::default() } else { Self::from_entries(SortedMap::from_sorted(part)) }
     }
 

@@ -47,6 +47,8 @@ const NEEDED: u8 = 128;
 /// A decoded delta body. It is well formed, but has not been validated against a document.
 #[derive(Debug, Default)]
 pub(crate) struct Body<'a> {
+    /// The removals of a delta that was encoded without them. Decoding moves them into the state.
+    pub(crate) removals_apart: Option<Box<RemovalLog>>,
     pub(crate) parents: Parents,
     pub(crate) state: StateDelta,
     /// For each text, by path, its operations.
@@ -235,6 +237,9 @@ pub(crate) fn decode_into<'a>(
         r.begin_short(firsts(&delta.spans));
         r.with_duplicate_check(DuplicateCheck::Part, |r| body.state.decode(flags, &delta.spans, r))?;
         r.end_compact();
+    }
+    if let Some(removals) = body.removals_apart.take() {
+        body.state.removals = *removals;
     }
     if flags & TEXTS != 0 {
         decode_texts(&delta.spans, &mut r, &mut body.texts)?;

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use crdt_core::context::DotRanges;
+use crdt_core::dots::RemovalLog;
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
 use crdt_core::{Delta, Dot, Span, VersionVector};
@@ -34,8 +35,13 @@ const MAX_COMPARED_RATIO: u64 = 8;
 /// A delta with more bytes for each event consists of large values, which are copied instead of being compressed.
 const MAX_EVENT_BYTES: u64 = 256;
 
-/// The operations on one text, not encoded.
-pub(super) type TextEdits<'a> = (Path, Vec<(Dot, Op<'a>)>);
+/// The parts of a delta that are costly to encode, for one that is applied in this process. Encoded, the texts would
+/// grow with texts times writers.
+#[derive(Default)]
+pub(super) struct Apart<'a> {
+    pub(super) texts: Vec<(Path, Vec<(Dot, Op<'a>)>)>,
+    pub(super) removals: RemovalLog,
+}
 
 /// What a state has that a replica at the version `since` lacks.
 #[derive(Debug)]
@@ -136,34 +142,30 @@ impl<'a> Diff<'a> {
         self.encode_events(self.spans_until(until), until, None)
     }
 
-    /// All that the other replica lacks, with the texts apart: encoded, they would grow with texts times writers.
-    pub(super) fn events_and_texts(&self) -> (Delta, Vec<TextEdits<'a>>) {
-        let mut texts = Vec::new();
+    /// All that the other replica lacks.
+    pub(super) fn events_apart(&self) -> (Delta, Apart<'a>) {
+        let mut apart = Apart::default();
         let version = self.state.version();
-        let delta = self.encode_events(self.spans_until(version), version, Some(&mut texts));
-        (delta, texts)
+        let delta = self.encode_events(self.spans_until(version), version, Some(&mut apart));
+        (delta, apart)
     }
 
-    fn encode_events(
-        &self,
-        spans: Vec<Span>,
-        until: &VersionVector,
-        texts_apart: Option<&mut Vec<TextEdits<'a>>>,
-    ) -> Delta {
+    fn encode_events(&self, spans: Vec<Span>, until: &VersionVector, apart: Option<&mut Apart<'a>>) -> Delta {
         let events: DotRanges = spans.iter().copied().collect();
         let written = self.state.nodes().written_by(&spans);
-        let effects = StateDelta {
+        let mut effects = StateDelta {
             needed: self.needed(&spans, &events, until),
             removals: self.state.lazy_removals().part(&events),
             fragment: self.state.nodes().part_among(&written.values, &events),
         };
         let texts = self.state.texts().touched_among(&written.texts, &spans);
         let parents = self.state.graph().parents_in(&spans);
-        let Some(apart) = texts_apart else { return encode(spans, &parents, &effects, &texts) };
+        let Some(apart) = apart else { return encode(spans, &parents, &effects, &texts) };
         for (path, text) in texts {
             let ops = text.spans_of_authors(&spans).into_iter().flat_map(|span| text.ops(span));
-            apart.push((path, ops.collect()));
+            apart.texts.push((path, ops.collect()));
         }
+        apart.removals = std::mem::take(&mut effects.removals);
         encode(spans, &parents, &effects, &[])
     }
 

@@ -149,6 +149,14 @@ impl DotRanges {
 
     fn insert_all(&mut self, mut spans: Vec<Span>) {
         spans.lean_sort_unstable();
+        // Each insertion searches for its replica, so the spans that touch are joined first.
+        spans.dedup_by(|next, kept| {
+            let touches = next.replica == kept.replica && next.after <= kept.to;
+            if touches {
+                kept.to = kept.to.max(next.to);
+            }
+            touches
+        });
         for span in spans {
             self.insert_span(span);
         }

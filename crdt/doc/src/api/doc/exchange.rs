@@ -23,6 +23,7 @@ use crate::merge::contradiction::contradict;
 use crate::merge::diff::Diff;
 use crate::merge::screen::screen;
 use crate::merge::validate::{validate_authors, validate_spans};
+use crate::state::State;
 
 const COLLISION: ApplyError = ApplyError::Refused(
     "one replica id has written both documents, so they have different edits under the same ids",
@@ -70,7 +71,7 @@ impl Replicated for Doc {
         let is_suspect =
             |span: &Span| span.to > self.version().get(span.replica) || span.replica == self.author();
         if delta.spans.iter().all(|span| span.after == 0) && delta.spans.iter().any(is_suspect) {
-            self.check_same_events(delta)?;
+            return self.apply_whole(delta);
         }
         self.apply_until(delta, u64::MAX)
     }
@@ -189,6 +190,36 @@ impl Doc {
         self.delta_or_snapshot(since, self.version())
     }
 
+    /// Applies a delta that has a whole document, unless that contradicts this one.
+    #[inline(never)]
+    fn apply_whole(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        let is_plain_snapshot = is_snapshot(delta) && self.history.is_none();
+        let Some(snapshot) = self.compared_state(delta)?.filter(|_| is_plain_snapshot) else {
+            return self.apply_until(delta, u64::MAX);
+        };
+        // The comparison has decoded the snapshot and its texts, which is a third of the work.
+        self.state.check()?;
+        let result = Merge::new(&mut self.state, &mut self.observers, &mut self.ancestry)
+            .apply_decoded(delta, snapshot);
+        self.state.check()?;
+        result
+    }
+
+    /// Compares a whole document with this one if they share events, and then returns its state.
+    fn compared_state(&self, delta: &Delta) -> Result<Option<State>, ApplyError> {
+        let is_whole = delta.spans.iter().all(|span| span.after == 0);
+        let is_shared = |span: &Span| self.version().get(span.replica) > 0 && !is_derived_id(span.replica);
+        if !is_whole || !delta.spans.iter().any(is_shared) {
+            return Ok(None);
+        }
+        // Whatever else is wrong with the delta shows when it is applied.
+        let mut theirs = Doc::new(ReplicaId::MIN);
+        if theirs.apply_until(delta, u64::MAX).is_err() {
+            return Ok(None);
+        }
+        if self.contradicts(&theirs) { Err(COLLISION) } else { Ok(Some(theirs.state)) }
+    }
+
     /// The shorter of the ordinary delta and the snapshot, unless the document is or turns out to be damaged.
     #[inline]
     fn shortest_delta(
@@ -293,17 +324,7 @@ impl Doc {
     /// Fails if a delta holds a whole document that has other edits under the ids of events here. Applying it would skip
     /// those edits as duplicates.
     pub fn check_same_events(&self, delta: &Delta) -> Result<(), ApplyError> {
-        let is_whole = delta.spans.iter().all(|span| span.after == 0);
-        let is_shared = |span: &Span| self.version().get(span.replica) > 0 && !is_derived_id(span.replica);
-        if !is_whole || !delta.spans.iter().any(is_shared) {
-            return Ok(());
-        }
-        // Whatever else is wrong with the delta shows when it is applied.
-        let mut theirs = Doc::new(ReplicaId::MIN);
-        if theirs.apply_until(delta, u64::MAX).is_ok() && self.contradicts(&theirs) {
-            return Err(COLLISION);
-        }
-        Ok(())
+        self.compared_state(delta).map(drop)
     }
 
     pub fn attributions(&self) -> &Authors {
