@@ -124,6 +124,7 @@ const ROUTES: &[Route] = &[
         "path",
         "view",
         "wait",
+        "trash",
     ]),
     route(Post, Prefix(sync_daemon_services::internal::command::ROUTE), Token, |r| command::post(r).boxed())
         .taking(&["lease", "fence"]),

@@ -7,6 +7,7 @@ mod pieces;
 mod random;
 mod restore;
 mod rules;
+mod trash;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Document, Kind};

@@ -66,3 +66,11 @@ async fn a_request_overwrites_a_large_value_despite_a_full_quota_and_history_kee
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_trashes_and_empties_passes_a_full_quota() {
+    let server = full(daemon("d", &[]), false).await;
+    let delete = async |line: &str| server.send(line, &[MERGE], r#"{"media":null}"#).await.summary();
+    assert_eq!(delete("PATCH notes/a?declared=true&empty_trash=0").await, "200 durable");
+    has_room_again(&server).await;
+}

@@ -247,6 +247,55 @@ async fn collected_text_stays_erased_after_a_restart_and_a_new_device_still_merg
     assert!(!has_secret(&start(dir.path(), &[], &[]).await, &note()).await);
 }
 
+fn trash_secret(doc: &mut Doc, now: u64) {
+    let shape = crdt::doc::Shape::new().declared().text("/*/body");
+    let cards = serde_json::json!([{"id": 1, "body": SECRET, "password": SECRET}]);
+    doc.transact(now, |tx| tx.put_value_with("/cards", &cards, &shape)).unwrap();
+    let card = doc.container_id("/cards/0").unwrap();
+    doc.transact(now, |tx| tx.move_to_trash(&card)).unwrap();
+}
+
+#[test]
+fn emptied_trash_is_erased_without_a_second_period_and_other_recent_deletions_stay() {
+    let mut doc = Doc::new(ReplicaId::from_u128(1));
+    trash_secret(&mut doc, 1);
+    let before = doc.version().clone();
+    doc.transact(2, |tx| tx.text("t").insert(0, "recent"));
+    doc.transact(3, |tx| tx.text("t").delete(0..6));
+    let mut other = doc.fork(ReplicaId::from_u128(2));
+    assert!(!doc.has_dead_marks(&VersionVector::new()));
+    assert!(doc.has_dead_marks(&before));
+    assert_eq!(doc.erase_deleted_marks(&before, 4), 1);
+
+    other.merge(&doc).unwrap();
+    assert_eq!(other.erase_deleted(&before), SECRET.len() as u64);
+    assert_eq!(doc.erase_emptied_records(), SECRET.len() as u64);
+}
+
+#[tokio::test]
+async fn a_period_empties_the_trash() {
+    let dir = tempfile::tempdir().unwrap();
+    let hub = start(dir.path(), &[], &[("", SHORT)]).await;
+    hub.edit(&note(), trash_secret).await.unwrap().into_value();
+    let is_empty = async || hub.read(&note(), |doc| doc.trash().is_empty()).await.unwrap().unwrap();
+    until("the emptying", is_empty).await;
+    until("the erasure", async || !has_secret(&hub, &note()).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_collection_erases_the_trash_from_the_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let laptop = start(dir.path(), &[], &[]).await;
+    laptop.edit(&note(), trash_secret).await.unwrap().into_value();
+    let collect = |doc: &mut Doc, _| doc.collect_garbage(&doc.version().clone());
+    laptop.edit(&note(), collect).await.unwrap().into_value();
+    laptop.shutdown().await;
+
+    let laptop = start(dir.path(), &[], &[]).await;
+    assert_eq!(laptop.read(&note(), |doc| doc.trash().len()).await.unwrap(), Some(0));
+    assert!(!has_secret(&laptop, &note()).await);
+}
+
 /// Plants a secret in one kind of value, and deletes it again.
 type Hiding = (&'static str, fn(&mut Tx<'_>, &str), fn(&mut Tx<'_>, &str));
 

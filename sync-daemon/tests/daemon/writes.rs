@@ -9,6 +9,7 @@ mod idempotency;
 mod large;
 mod limits;
 mod parameters;
+mod trash;
 mod yjs_json;
 
 use crdt::doc::Shape;

@@ -2,6 +2,7 @@
 //!
 //! Deleted characters are erased without an event, because nothing can show them again. A late edit can still insert text
 //! under a dead mark, so replicas would differ if only some of them dropped it. Its removal is therefore an ordinary edit.
+//! The same holds for the records in the trash, which a late edit can still restore.
 
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
@@ -17,7 +18,7 @@ use crate::value::Scalar;
 
 impl Doc {
     /// Removes the links, images and other marks with data that format only text which events in `before` deleted. Returns how
-    /// many there were.
+    /// many there were. It also deletes, and counts, the records that those events moved to the [trash](Self::trash).
     ///
     /// Unlike [`erase_deleted`](Self::erase_deleted), this writes events, which take the marks from every replica. The
     /// content does not change, and an undo still restores the text with its marks. If another replica has concurrently
@@ -35,21 +36,22 @@ impl Doc {
     /// assert_eq!(doc.erase_deleted_marks(&doc.version().clone(), 1_000), 1);
     /// ```
     pub fn erase_deleted_marks(&mut self, before: &VersionVector, now_ms: u64) -> usize {
+        let emptied = self.empty_trash_up_to(before, now_ms);
         let dead = self.dead_marks(before);
-        let count = dead.iter().map(|(_, marks)| marks.len()).sum();
+        let count: usize = dead.iter().map(|(_, marks)| marks.len()).sum();
         self.transact(now_ms, |tx| {
             for (path, marks) in dead {
                 // The text may be under a deleted key, whose present value is another one.
                 tx.place(&Path::default()).at(&path).into_text().remove_marks(marks);
             }
         });
-        count
+        emptied + count
     }
 
     /// Whether [`erase_deleted_marks`](Self::erase_deleted_marks) would remove any.
     #[doc(hidden)]
     pub fn has_dead_marks(&self, before: &VersionVector) -> bool {
-        !self.dead_marks(before).is_empty()
+        !self.trashed_before(before).is_empty() || !self.dead_marks(before).is_empty()
     }
 
     fn dead_marks(&self, before: &VersionVector) -> Vec<(Path, Vec<MarkEntry>)> {

@@ -130,15 +130,27 @@ impl State {
     }
 
     /// Erases the text that events in `before` deleted, and returns the number of newly erased characters.
+    ///
+    /// With a period of 30 days, a card that goes to the trash on day 1 is deleted from there on day 31. That deletion is
+    /// a new event, by whose age the card's text would stay until day 61. So the text of a deleted record counts as old.
     pub(crate) fn erase_deleted(&mut self, before: &VersionVector) -> u64 {
+        let has_trash = self.is_declared();
+        let everything = self.version().clone();
         let mut erased = 0;
         for node in self.nodes.claim_all_texts() {
             // The text of a list consists of placeholders.
             if !self.nodes.is_list(node) {
+                let is_emptied = has_trash && self.is_in_deleted_record(node);
+                let before = if is_emptied { &everything } else { before };
                 erased += self.nodes.rewrite_text(node, |text| text.erase_deleted(before));
             }
         }
         erased
+    }
+
+    fn is_in_deleted_record(&self, text: NodeIdx) -> bool {
+        let innermost = self.nodes.upwards(text).find(|(node, _)| self.nodes.is_record(*node));
+        innermost.is_some_and(|(record, _)| self.nodes.is_deleted_record(record))
     }
 }
 

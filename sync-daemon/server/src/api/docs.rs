@@ -43,6 +43,7 @@ static BUDGET: Budget = response::json_budget();
 /// its type to JSON.
 ///
 /// With `?path=POINTER`, returns only that part of the JSON. With `?keep=true`, stores what it has read as a base.
+/// With `?trash=true`, returns the records in the trash instead.
 ///
 /// With `?covers=TOKEN`, first waits until the document includes the version in the [`VersionToken`]. With `?durable=true`,
 /// waits until what it has read is on disk. With `?consistency=linearizable`, reads the latest durable state. Answers
@@ -50,13 +51,15 @@ static BUDGET: Budget = response::json_budget();
 pub(super) async fn get(request: Request) -> Handled {
     let (doc, documents) = (readable_doc(&request, request.tail())?, request.documents());
     let (is_native, path, must_keep) = (wants_native(&request)?, path(&request)?, flag(&request, "keep")?);
+    let is_trash = wants_trash(&request)?;
     if must_keep {
         writable_doc(&request)?;
     }
     // A client that reads a part or the native form seldom writes JSON next, and its read is much cheaper than a copy.
-    let may_write_back = !is_native && path.is_empty() && request.access().writes(&doc);
+    let may_write_back = !is_native && !is_trash && path.is_empty() && request.access().writes(&doc);
     let read = Read {
         is_native,
+        is_trash,
         view: json_view(&request)?,
         path,
         keep_deleted: request.services().keep_deleted.applies_to(&doc),
@@ -129,6 +132,7 @@ fn is_linearizable(request: &Request) -> Result<bool, Problem> {
 struct Read {
     doc: DocId,
     is_native: bool,
+    is_trash: bool,
     view: JsonView,
     /// The JSON pointer of the part to return, which is empty for the whole document.
     path: String,
@@ -223,6 +227,8 @@ impl Read {
         let mut response = if self.is_native {
             let bytes = native::encode(doc, self.keep_deleted).map_err(Problem::from)?;
             response::charged(response::BINARY, bytes, &BUDGET)
+        } else if self.is_trash {
+            response::json(trash_to_json(doc)?, &BUDGET)
         } else {
             response::json(to_json(doc, self.view, &self.path)?, &BUDGET)
         };
@@ -267,6 +273,32 @@ pub(super) fn to_json(doc: &mut AnyDoc, view: JsonView, path: &str) -> Result<St
     let missing =
         || problem(StatusCode::NOT_FOUND, "path_not_found", format!("the document has no value at {path:?}"));
     Ok(part.ok_or_else(missing)?)
+}
+
+/// Reads `?trash=`. It takes only the right to read, because the native form has the trash too.
+fn wants_trash(request: &Request) -> Result<bool, Problem> {
+    if !flag(request, "trash")? {
+        return Ok(false);
+    }
+    if wants_native(request)? || json_view(request)? != JsonView::Plain || !path(request)?.is_empty() {
+        return Err(Problem::parameter("trash", "left out for a path, a view or the native form"));
+    }
+    Ok(true)
+}
+
+fn trash_to_json(doc: &AnyDoc) -> Result<String, Problem> {
+    let doc = doc
+        .as_doc()
+        .ok_or_else(|| Problem::new(StatusCode::CONFLICT, "wrong_kind", "only a Doc has a trash"))?;
+    let records = doc.trash().into_iter().map(|record| {
+        serde_json::json!({
+            "value": json::from_value(record.value),
+            "from": record.from,
+            "deleted_at_ms": record.deleted_at_ms,
+            "deleted_by": record.deleted_by.to_string(),
+        })
+    });
+    Ok(serde_json::json!({"trash": Vec::from_iter(records)}).to_string())
 }
 
 /// The JSON pointer in `?path=`.

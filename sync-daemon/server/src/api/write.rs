@@ -25,6 +25,8 @@ mod pipeline;
 mod reuse;
 mod task;
 
+use std::time::Duration;
+
 use crdt::sync::{Kind, MAX_TRANSFER};
 use futures_util::FutureExt;
 use hyper::StatusCode;
@@ -46,17 +48,57 @@ pub(super) use pipeline::{Write, over_quota, writable_doc};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed()).taking(&[
-        "kind", "text", "counter", "set", "key", "movable", "disks", "wait", "lease", "fence", "strings",
-        "view", "base",
+        "kind",
+        "text",
+        "counter",
+        "set",
+        "key",
+        "movable",
+        "disks",
+        "wait",
+        "lease",
+        "fence",
+        "strings",
+        "view",
+        "base",
+        "declared",
+        "template",
+        "resettable",
+        "empty_trash",
     ]),
     route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed()).taking(&[
-        "text", "counter", "set", "key", "movable", "disks", "wait", "lease", "fence", "strings", "view",
+        "text",
+        "counter",
+        "set",
+        "key",
+        "movable",
+        "disks",
+        "wait",
+        "lease",
+        "fence",
+        "strings",
+        "view",
         "base",
+        "declared",
+        "template",
+        "resettable",
+        "empty_trash",
     ]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
-    route(Put, Prefix("/v1/initial/"), Token, |r| put_initial(r).map(either).boxed())
-        .taking(&["text", "counter", "set", "disks", "wait", "lease", "fence"]),
+    route(Put, Prefix("/v1/initial/"), Token, |r| put_initial(r).map(either).boxed()).taking(&[
+        "text",
+        "counter",
+        "set",
+        "disks",
+        "wait",
+        "lease",
+        "fence",
+        "declared",
+        "movable",
+        "template",
+        "resettable",
+    ]),
     route(Post, Prefix("/v1/reuse/"), Token, |r| reuse::reuse(r).map(either).boxed()).taking(&["copy"]),
     route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed())
         .taking(&["disks", "wait", "lease", "fence"])
@@ -156,15 +198,17 @@ async fn write_json(mut request: Request, write: Write, parse: Parse, creates: O
     Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
 }
 
-/// Reads `?text=`, `?counter=`, `?set=`, `?key=`, `?movable=`, `?strings=` and `?view=`.
+/// Reads the parameters that say how JSON is written, such as `?text=` and `?declared=`.
 fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     let mut options = JsonOptions::default();
     type Rule = fn(JsonOptions, &str) -> JsonOptions;
-    let rules: [(_, Rule); 4] = [
+    let rules: [(_, Rule); 6] = [
         ("text", JsonOptions::text),
         ("counter", JsonOptions::counter),
         ("set", JsonOptions::set),
         ("movable", JsonOptions::movable),
+        ("template", JsonOptions::template),
+        ("resettable", JsonOptions::resettable),
     ];
     for (name, rule) in rules {
         for pattern in request.query_all(name) {
@@ -188,6 +232,12 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
         };
         options = options.key(list, &field.replace("~1", "/").replace("~0", "~"));
     }
+    if docs::flag(request, "declared")? {
+        options = options.declared();
+    }
+    if let Some(age) = trash_age(request)? {
+        options = options.empty_trash(age);
+    }
     match request.query("strings").as_deref() {
         None => {}
         Some("plain") => options = options.plain_strings(),
@@ -200,6 +250,18 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     };
     options.check()?;
     Ok(options)
+}
+
+/// The age in `?empty_trash=`.
+fn trash_age(request: &Request) -> Result<Option<Duration>, Problem> {
+    let Some(text) = request.query("empty_trash") else { return Ok(None) };
+    // Somebody may have restored a record that is in the trash of the base.
+    if base::requested(request).is_some() {
+        return Err(Problem::parameter("empty_trash", "left out of a write with a `base`"));
+    }
+    let seconds =
+        text.trim().parse().map_err(|_| Problem::parameter("empty_trash", "a whole number of seconds"))?;
+    Ok(Some(Duration::from_secs(seconds)))
 }
 
 /// The kind that the document gets if it does not exist: the one in `?kind=`, or that of its name.

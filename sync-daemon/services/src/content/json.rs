@@ -161,6 +161,10 @@ pub fn write_if(
     admit: &mut dyn FnMut(usize) -> bool,
 ) -> Result<(), JsonError> {
     options.check()?;
+    #[cfg(feature = "gateways")]
+    if let (AnyDoc::Yjs(_) | AnyDoc::Automerge(_), Some(name)) = (&*doc, options.only_for_docs()) {
+        return Err(target::invalid(format!("`{name}` applies only to a Doc")));
+    }
     let is_new = doc.version().is_empty();
     let mut apply = |target: &mut dyn Target| {
         let is_written = matches!(edit, JsonEdit::LongPut(object) if object.put(target, options)?);
@@ -170,6 +174,9 @@ pub fn write_if(
                 return Ok(());
             }
             commit::commit(&draft, target, options)?;
+        }
+        if let (Some(cutoff), Some(mover)) = (options.trash_cutoff(now), target.mover()) {
+            mover.empty_trash(cutoff);
         }
         if is_new && !matches!(edit, JsonEdit::JsonPatch(_)) {
             target.create_if_empty();

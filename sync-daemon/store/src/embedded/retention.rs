@@ -39,7 +39,7 @@ pub struct Trim {
     pub before: VersionVector,
     /// How many deleted characters and Yjs items were erased in the store.
     pub erased: u64,
-    /// Whether erased text has formatting that only an edit can [remove](crdt::Doc::erase_deleted_marks).
+    /// Whether there is old trash, or formatting of erased text, that only an edit can [remove](crdt::Doc::erase_deleted_marks).
     pub has_dead_marks: bool,
     /// The time of the last mark that was due.
     pub until: u64,

@@ -69,7 +69,13 @@ impl Policy {
     }
 
     /// Erases the deleted content of a document, if it [drops](Self::drops_deleted) that. Returns its length.
+    ///
+    /// A `Doc` with a period loses the text of the records that were emptied out of its trash.
     pub fn collect_garbage(&self, doc: &DocId, content: &mut AnyDoc) -> u64 {
+        if let Some(content) = content.as_doc_mut() {
+            let has_period = self.period(doc.as_str(), Kind::DOC).is_some();
+            return if has_period { content.erase_emptied_records() } else { 0 };
+        }
         let version = self.drops_deleted(doc, content.kind()).then(|| content.version().clone());
         version.map_or(0, |version| content.trim(&version))
     }

@@ -27,7 +27,8 @@ pub trait Trimming {
 #[derive(Debug)]
 pub enum Rewrite {
     /// So many characters and items were erased, and the rows took so many bytes `before` and `after`.
-    /// With `has_dead_marks`, erased text has formatting that only an edit can [remove](crdt::Doc::erase_deleted_marks).
+    /// With `has_dead_marks`, there is old trash, or formatting of erased text, that only an edit can
+    /// [remove](crdt::Doc::erase_deleted_marks).
     Done {
         /// How many characters and items were erased.
         erased: u64,

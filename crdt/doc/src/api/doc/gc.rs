@@ -28,7 +28,8 @@ impl Doc {
     /// kept by [`keep_history`](Self::keep_history) is not collected.
     ///
     /// Inside the `edit` of a `Peer` or a `Client`, no version is stable, because a new device can always appear. There
-    /// this only [erases deleted text](Self::erase_deleted), in memory and on disk, and nobody falls behind.
+    /// this only [erases deleted text](Self::erase_deleted), in memory and on disk, and nobody falls behind. It first
+    /// deletes what events in `stable` moved to the [trash](Self::trash), which is an edit.
     ///
     /// The time taken is proportional to the amount dropped plus the number of character runs in all texts.
     ///
@@ -53,10 +54,17 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn collect_garbage(&mut self, stable: &VersionVector) {
+        let is_hosted = matches!(self.collection, HostedCollection::Hosted(_));
+        let has_emptied = is_hosted && self.empty_trash_up_to(stable, 0) > 0;
+        let mut stable = stable.clone();
+        if has_emptied {
+            // The store must have that edit before it erases.
+            stable.advance(self.author(), self.state.version().get(self.author()));
+        }
         let has_changed = match &mut self.collection {
-            HostedCollection::NotHosted => self.state.forget(stable),
+            HostedCollection::NotHosted => self.state.forget(&stable),
             HostedCollection::Hosted(unsaved) => {
-                let has_erased = self.state.erase_deleted(stable) > 0;
+                let has_erased = self.state.erase_deleted(&stable) > 0 || has_emptied;
                 if has_erased {
                     unsaved.merge(&stable.meet(self.state.version()));
                 }
@@ -66,6 +74,20 @@ impl Doc {
         if has_changed {
             self.backup.clear();
         }
+    }
+
+    /// Deletes the records that events in `before` moved to the trash, and returns how many there were.
+    pub(crate) fn empty_trash_up_to(&mut self, before: &VersionVector, now_ms: u64) -> usize {
+        let records = self.trashed_before(before);
+        if !records.is_empty() {
+            self.transact(now_ms, |tx| {
+                for record in &records {
+                    // This fails only for a record that is gone already.
+                    let _ = tx.delete_from_trash(record);
+                }
+            });
+        }
+        records.len()
     }
 
     /// Marks the document as one that a peer syncs. Returns the version up to which collections have erased text since
@@ -151,7 +173,8 @@ impl Doc {
     /// Afterwards the document no longer saves to the same bytes as such a replica, and
     /// [`Text::at`](crate::text::Text::at) shows U+001A for erased characters. Overwritten and removed values
     /// need no erasing, because only [kept history](Self::keep_history) holds them. The marks on deleted text
-    /// stay until [`erase_deleted_marks`](Self::erase_deleted_marks) removes them.
+    /// stay until [`erase_deleted_marks`](Self::erase_deleted_marks) removes them. So does the [trash](Self::trash).
+    /// Once a record is deleted from there, its text is erased whatever `before` is.
     ///
     /// The time taken is proportional to the history of all texts.
     ///
@@ -175,6 +198,12 @@ impl Doc {
             self.backup.clear();
         }
         erased
+    }
+
+    /// Like [`erase_deleted`](Self::erase_deleted), for only the records that were deleted from the trash.
+    #[doc(hidden)]
+    pub fn erase_emptied_records(&mut self) -> u64 {
+        if self.is_declared() { self.erase_deleted(&VersionVector::new()) } else { 0 }
     }
 
     /// Prepares a rebase: finds the edits that this document has and `onto` lacks, so that they can be

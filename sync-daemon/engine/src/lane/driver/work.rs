@@ -260,8 +260,8 @@ impl Driver {
         }
     }
 
-    /// Removes the marks of the text that was deleted up to a version, and then has the store drop them. The document must be
-    /// in memory. This is an edit, so an app or a mirror leaves it to the daemons that may write.
+    /// Removes the trash and the marks of the text that was deleted up to a version, and then has the store drop them. The
+    /// document must be in memory. This is an edit, so an app or a mirror leaves it to the daemons that may write.
     pub fn remove_dead_marks(&mut self, now: Millis, doc: &DocId, before: VersionVector) {
         let is_daemon = self.node.config().role == Role::Daemon;
         if !is_daemon || self.quotas.check_writable(doc).is_err() || is_only_readable(&self.node, doc) {
@@ -277,7 +277,7 @@ impl Driver {
         self.expect_slow_if_large(doc);
         let (unheard, _) = oneshot::channel();
         if let Err(error) = self.edit(now, doc, Kind::DOC, remove, unheard) {
-            tracing::warn!(%doc, %error, "cannot remove the formatting of erased text");
+            tracing::warn!(%doc, %error, "cannot empty the trash or remove the formatting of erased text");
             return;
         }
         // The edit may run in another thread, and this waits for its end.

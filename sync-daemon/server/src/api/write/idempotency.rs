@@ -169,7 +169,9 @@ impl KeyedRequest {
         if later.iter().any(|values| !values.is_empty()) {
             parameters.extend(later);
         }
-        parameters.extend(request.query_all("movable").map(|pattern| format!("movable={pattern}")));
+        for name in ["movable", "declared", "template", "resettable", "empty_trash"] {
+            parameters.extend(request.query_all(name).map(|value| format!("{name}={value}")));
+        }
         if let Some(base) = base {
             parameters.extend([base.version_tag().to_ascii_lowercase(), values("view"), values("strings")]);
         }

@@ -1,5 +1,7 @@
 //! Writes a [`Draft`] to its document.
 
+use std::borrow::Cow;
+
 use crdt::doc::{Scalar, Value};
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use json_patch::jsonptr::{Pointer, PointerBuf};
@@ -13,7 +15,9 @@ use super::{JsonError, JsonOptions, convert};
 pub(super) fn commit(root: &Draft, target: &mut dyn Target, options: &JsonOptions) -> Result<(), JsonError> {
     let mut writer = Writer { target, options, new_values: SortedMap::new(), moved: SortedSet::new() };
     writer.prepare(root, Pointer::root(), Some(Pointer::root()), None)?;
-    if options.has_movables() {
+    if options.is_declared() {
+        mover(writer.target)?.declare();
+    } else if options.has_movables() {
         mover(writer.target)?.enable_moves();
     }
     if writer.moved.is_empty() {
@@ -60,6 +64,20 @@ fn set_texts(target: &mut dyn Target, path: &Pointer, value: &NewValue) -> Resul
         target.set_text(&path, content).map_err(|error| error.at(&path))?;
     }
     Ok(())
+}
+
+/// The options for writing a new value. Its stored parts are first written as stand-ins, which
+/// [are replaced](Writer::fill_in_copies). A declared write would take those for the records themselves.
+fn options_for<'a>(draft: &Draft, options: &'a JsonOptions) -> Cow<'a, JsonOptions> {
+    if options.is_declared() && has_stored_parts(draft) {
+        Cow::Owned(options.without_movables())
+    } else {
+        Cow::Borrowed(options)
+    }
+}
+
+fn has_stored_parts(draft: &Draft) -> bool {
+    draft.children().into_iter().any(|(_, child)| child.origin().is_some() || has_stored_parts(child))
 }
 
 struct Writer<'a> {
@@ -144,18 +162,37 @@ impl Writer<'_> {
             Draft::Map(map) => map.entries.iter().try_for_each(|(key, entry)| {
                 let path = path.with_trailing_token(key);
                 match entry {
-                    Some(entry) => self.write(entry, &path),
+                    Some(entry) => self.write_entry(entry, &path),
                     None if self.target.outline(&path) == Outline::Absent => Ok(()),
-                    None => self.target.remove(&path),
+                    None => self.remove(&path),
                 }
             }),
             Draft::List(list) => self.write_list(list, path),
         }
     }
 
+    fn write_entry(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
+        if self.options.is_declared() {
+            // A value that is moved or copied here would delete the records under the key for good.
+            let overwrites = draft.origin().map_or_else(|| has_stored_parts(draft), |origin| origin.is_copy);
+            if overwrites && matches!(self.target.outline(path), Outline::Map | Outline::List(_)) {
+                self.remove(path)?;
+            }
+        }
+        self.write(draft, path)
+    }
+
+    fn remove(&mut self, path: &Pointer) -> Result<(), JsonError> {
+        if self.options.is_declared() {
+            mover(self.target)?.trash(path, self.options)
+        } else {
+            self.target.remove(path)
+        }
+    }
+
     fn write_new(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
         let value = self.take_new_value(path)?;
-        set(self.target, path, value, self.options)?;
+        set(self.target, path, value, &options_for(draft, self.options))?;
         self.fill_in_copies(draft, path)
     }
 
@@ -167,7 +204,7 @@ impl Writer<'_> {
             Vec::from_iter((0..list.stored_len).filter(|source| is_kept[*source] || !is_lifted(*source)));
         for (index, source) in present.into_iter().enumerate().rev() {
             if !is_kept[source] {
-                self.target.remove(&path.with_trailing_token(index))?;
+                self.remove(&path.with_trailing_token(index))?;
             }
         }
         self.move_elements(list, path, (0..list.stored_len).filter(|index| is_kept[*index]).collect())?;
@@ -183,7 +220,7 @@ impl Writer<'_> {
                 }
                 (None, None) => {
                     let value = self.take_new_value(&path)?;
-                    self.target.insert(&path, &value, self.options)?;
+                    self.target.insert(&path, &value, &options_for(draft, self.options))?;
                     set_texts(self.target, &path, &value)?;
                     self.fill_in_copies(draft, &path)?;
                 }

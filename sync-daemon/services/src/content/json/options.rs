@@ -1,5 +1,7 @@
 //! [`JsonOptions`]: which new values become texts, counters and sets, and how list elements are matched.
 
+use std::time::Duration;
+
 use crdt::doc::Shape;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::DocId;
@@ -21,6 +23,9 @@ pub struct JsonOptions {
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     has_plain_strings: bool,
     is_rich: bool,
+    is_declared: bool,
+    /// The age from which the edit deletes what is in the trash.
+    trash_age: Option<Duration>,
     /// Whether the edit will be merged into a document with moves, which its base may predate.
     merges_into_moves: bool,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
@@ -36,6 +41,8 @@ pub(super) enum Rule {
     Set,
     Key(String),
     Movable,
+    Template,
+    Resettable,
 }
 
 impl JsonOptions {
@@ -86,6 +93,38 @@ impl JsonOptions {
         self.rule(Rule::Movable, pattern)
     }
 
+    /// Writes with a [declared](Shape::declared) shape: records move, deleted ones go to the trash, and nothing is taken
+    /// for a template or a reset unless a rule says so. Only a `Doc` takes this.
+    ///
+    /// ```
+    /// # use sync_daemon_services::internal::content::json::JsonOptions;
+    /// let options = JsonOptions::default().declared().template("/days/*").resettable("/unread");
+    /// assert!(options.check().is_ok());
+    /// ```
+    #[must_use]
+    pub fn declared(self) -> Self {
+        JsonOptions { is_declared: true, ..self }
+    }
+
+    /// Makes the new map entries at `pattern` [templates](Shape::template). Only a `Doc` takes this rule.
+    #[must_use]
+    pub fn template(self, pattern: &str) -> Self {
+        self.rule(Rule::Template, pattern)
+    }
+
+    /// Stores the integers at `pattern` as counters that a 0 [resets](Shape::resettable). Only a `Doc` takes this rule.
+    #[must_use]
+    pub fn resettable(self, pattern: &str) -> Self {
+        self.rule(Rule::Resettable, pattern)
+    }
+
+    /// After a PUT or a patch, deletes for good what has been in the trash for longer than `age`. An age of zero deletes
+    /// all of it, including what this edit has put there. Only a `Doc` takes this.
+    #[must_use]
+    pub fn empty_trash(self, age: Duration) -> Self {
+        JsonOptions { trash_age: Some(age), ..self }
+    }
+
     /// Stores the new strings of an automerge document as plain values, as a `Doc` does, unless [`text`](Self::text)
     /// selects them. JavaScript reads such a value as an `ImmutableString`.
     ///
@@ -130,11 +169,39 @@ impl JsonOptions {
     }
 
     pub(super) fn has_movables(&self) -> bool {
-        self.rules.iter().any(|(rule, _)| *rule == Rule::Movable)
+        self.is_declared || self.has_rule(&Rule::Movable)
+    }
+
+    fn has_rule(&self, wanted: &Rule) -> bool {
+        self.rules.iter().any(|(rule, _)| rule == wanted)
+    }
+
+    pub(super) fn is_declared(&self) -> bool {
+        self.is_declared
+    }
+
+    /// The name of an option that only a `Doc` takes, if there is one.
+    #[cfg(feature = "gateways")]
+    pub(super) fn only_for_docs(&self) -> Option<&'static str> {
+        let options = [
+            ("declared", self.is_declared),
+            ("template", self.has_rule(&Rule::Template)),
+            ("resettable", self.has_rule(&Rule::Resettable)),
+            ("empty_trash", self.trash_age.is_some()),
+        ];
+        options.into_iter().find_map(|(name, is_set)| is_set.then_some(name))
+    }
+
+    /// The time before which records must have gone to the trash, for an edit at `now` to delete them.
+    pub(super) fn trash_cutoff(&self, now: u64) -> Option<u64> {
+        let age = u64::try_from(self.trash_age?.as_millis()).unwrap_or(u64::MAX);
+        // Zero also covers the deletions of a device whose clock is ahead.
+        Some(if age == 0 { u64::MAX } else { now.saturating_sub(age) })
     }
 
     pub(super) fn without_movables(&self) -> Self {
-        self.only(|rule, _| *rule != Rule::Movable).unwrap_or_default()
+        let others = self.only(|rule, _| *rule != Rule::Movable).unwrap_or_default();
+        JsonOptions { is_declared: false, ..others }
     }
 
     /// Whether the edit may write moves into a document that has none yet.
@@ -216,6 +283,10 @@ impl JsonOptions {
         self.has_plain_strings && !self.selects(Rule::Text)
     }
 
+    pub(super) fn has_templates(&self) -> bool {
+        self.has_rule(&Rule::Template)
+    }
+
     /// Whether a rule may apply differently to a part of a list: it selects an element by its position, or it names a
     /// key with `**`, which passes over a list in which no element has that key.
     pub(super) fn needs_whole_lists(&self) -> bool {
@@ -244,12 +315,15 @@ impl JsonOptions {
     }
 
     pub(super) fn shape(&self) -> Shape {
-        self.rules.iter().fold(Shape::new(), |shape, (rule, pattern)| match rule {
+        let start = if self.is_declared { Shape::new().declared() } else { Shape::new() };
+        self.rules.iter().fold(start, |shape, (rule, pattern)| match rule {
             Rule::Text => shape.text(pattern),
             Rule::Counter => shape.counter(pattern),
             Rule::Set => shape.set(pattern),
             Rule::Key(field) => shape.key(pattern, field),
             Rule::Movable => shape.movable(pattern),
+            Rule::Template => shape.template(pattern),
+            Rule::Resettable => shape.resettable(pattern),
         })
     }
 }

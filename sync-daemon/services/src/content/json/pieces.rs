@@ -41,8 +41,8 @@ impl LongObject {
     /// Makes this the content of a document. Returns `false`, and writes nothing, if the object has to be parsed as a
     /// whole. That includes one with a fault, whose place a piece cannot tell.
     pub(super) fn put(&self, target: &mut dyn Target, options: &JsonOptions) -> Result<bool, JsonError> {
-        // A record that has moved into a piece would be deleted by the head.
-        if options.has_movables() {
+        // A record that has moved into a piece would be deleted by the head, and a template is known by all its content.
+        if options.has_movables() || options.has_templates() {
             return Ok(false);
         }
         // A formatted text cannot be cut, because its parts are not appended to it.

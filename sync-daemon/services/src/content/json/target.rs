@@ -135,6 +135,13 @@ pub(super) trait Target: Source {
 pub(super) trait Mover {
     fn enable_moves(&mut self);
 
+    fn declare(&mut self);
+
+    /// Removes a value, and keeps its records in the trash.
+    fn trash(&mut self, path: &Pointer, options: &JsonOptions) -> Result<(), JsonError>;
+
+    fn empty_trash(&mut self, before_ms: u64);
+
     /// Takes the values at these paths out of their lists and maps.
     fn lift(&mut self, paths: &SortedSet<PointerBuf>) -> Result<(), JsonError>;
 
@@ -155,18 +162,43 @@ pub(super) struct DocTarget<'a, 'b> {
     has_moves: bool,
     /// The values that are on their way to another place, by their paths before the edit.
     lifted: SortedMap<PointerBuf, ContainerId>,
+    /// Whether those values [wait in the trash](Self::park_lifted).
+    are_parked: bool,
 }
 
 impl<'a, 'b> DocTarget<'a, 'b> {
     pub(super) fn new(tx: &'a mut Tx<'b>, options: &JsonOptions) -> Self {
         let has_moves = tx.doc().has_moves() || options.allows_moves();
-        DocTarget { tx, copies: SortedMap::new(), has_moves, lifted: SortedMap::new() }
+        DocTarget { tx, copies: SortedMap::new(), has_moves, lifted: SortedMap::new(), are_parked: false }
+    }
+
+    /// A patch that moves one card and removes another makes a declared write while the first is lifted. Such a write
+    /// lifts records of its own and leaves none lifted, so the card waits in the trash until it is put.
+    fn park_lifted(&mut self, options: &JsonOptions) {
+        if options.is_declared() && !self.lifted.is_empty() {
+            self.tx.trash_lifted();
+            self.are_parked = true;
+        }
     }
 }
 
 impl Mover for DocTarget<'_, '_> {
     fn enable_moves(&mut self) {
         self.tx.enable_moves();
+    }
+
+    fn declare(&mut self) {
+        self.tx.declare();
+    }
+
+    fn trash(&mut self, path: &Pointer, options: &JsonOptions) -> Result<(), JsonError> {
+        self.park_lifted(options);
+        let shape = options.shape().at(path.as_str()).lenient();
+        self.tx.delete_value_with(path.as_str(), &shape).map_err(invalid)
+    }
+
+    fn empty_trash(&mut self, before_ms: u64) {
+        self.tx.empty_trash(before_ms);
     }
 
     fn lift(&mut self, paths: &SortedSet<PointerBuf>) -> Result<(), JsonError> {
@@ -184,11 +216,20 @@ impl Mover for DocTarget<'_, '_> {
 
     fn put(&mut self, from: &Pointer, path: &Pointer) -> Result<(), JsonError> {
         let id = self.lifted.remove(from).ok_or_else(|| not_found(from))?;
+        if self.are_parked {
+            self.tx.lift(&id);
+        }
         self.tx.put_lifted(&id, path.as_str()).map_err(|error| invalid(error).at(path))
     }
 
     fn finish(&mut self, is_written: bool) {
-        self.lifted.clear();
+        let left = std::mem::take(&mut self.lifted);
+        if self.are_parked && !is_written {
+            for id in left.values() {
+                // One whose old place is gone stays in the trash.
+                let _ = self.tx.restore_from_trash(id);
+            }
+        }
         if is_written {
             self.tx.delete_lifted();
         } else {
@@ -256,13 +297,16 @@ impl Target for DocTarget<'_, '_> {
     }
 
     fn set(&mut self, path: &Pointer, value: &NewValue, options: &JsonOptions) -> Result<(), JsonError> {
+        self.park_lifted(options);
         // A search for moved records would put the lifted ones back.
-        let options = if self.lifted.is_empty() { options } else { &options.without_movables() };
+        let options =
+            if self.lifted.is_empty() || self.are_parked { options } else { &options.without_movables() };
         let shape = shape_of(path, value, options);
         self.tx.reconcile_with(path.as_str(), &value.plain, &shape).map_err(invalid)
     }
 
     fn insert(&mut self, path: &Pointer, value: &NewValue, options: &JsonOptions) -> Result<(), JsonError> {
+        self.park_lifted(options);
         let shape = shape_of(path, value, options);
         self.tx.insert_value_with(path.as_str(), &value.plain, &shape).map_err(invalid)
     }

@@ -42,6 +42,15 @@ pub(super) struct FileArgs {
     /// Let the records at this JSON pointer move to other lists and keys. Older daemons and apps then refuse the document
     #[arg(long, requires = "file", value_name = "POINTER")]
     movable: Vec<String>,
+    /// Let records move, keep deleted ones in the trash, and leave templates and resets to --template and --resettable
+    #[arg(long, requires = "file")]
+    declared: bool,
+    /// The content of an entry at this JSON pointer appears once if several writers create it with the same value
+    #[arg(long, requires = "file", value_name = "POINTER")]
+    template: Vec<String>,
+    /// Store the file's integers at this JSON pointer as counters that a 0 resets
+    #[arg(long, requires = "file", value_name = "POINTER")]
+    resettable: Vec<String>,
     /// Store the new strings of an automerge document as plain values, unless --text selects them
     #[arg(long, requires = "file", value_name = "KIND", value_parser = ["plain"])]
     strings: Option<String>,
@@ -75,6 +84,8 @@ impl FileArgs {
             ("set", &self.set),
             ("key", &self.key),
             ("movable", &self.movable),
+            ("template", &self.template),
+            ("resettable", &self.resettable),
         ];
         let patterns = rules.into_iter().flat_map(|(name, pointers)| {
             // The other paths of the command line have no leading slash.
@@ -83,6 +94,7 @@ impl FileArgs {
         });
         let parameters = patterns.chain(self.strings.iter().map(|kind| format!("strings={kind}")));
         parameters
+            .chain(self.declared.then(|| "declared=true".to_owned()))
             .enumerate()
             .map(|(index, it)| format!("{}{it}", if index == 0 { '?' } else { '&' }))
             .collect()
