@@ -176,6 +176,7 @@ export function packShape(shape: Shape | undefined): Uint8Array {
     )
   const rules = Object.entries(checkObject(shape, 'shape')).flatMap(([rule, patterns]) => {
     const name = `shape.${rule}`
+    if (rule === 'declared') return checkBoolean(patterns, name) ? [[rule]] : []
     if (rule === 'key' || rule === 'tag') {
       return Object.entries(checkObject(patterns, name)).map(([pattern, field]) => [
         rule,

@@ -15,6 +15,7 @@ import { pack } from './packed.js'
 import { authorOf, newReplicaId } from './replica-id.js'
 import { packRules } from './schema/containers.js'
 import { checkSchema, Schema, type InitOf, type MapSchema } from './schema/schema.js'
+import { Trash } from './trash.js'
 import type {
   Change,
   Conflict,
@@ -128,6 +129,11 @@ export class Doc extends MapHandle {
   enableMoves(): void {
     this.engine.raw.enableMoves(this.address, Nested.Map)
     this.engine.updated('local')
+  }
+
+  /** The deleted records. Only a declared schema or shape gives a document a trash. */
+  get trash(): Trash {
+    return new Trash(this.engine)
   }
 
   /** The first map that has this id in a field. This reads the whole document, so keep the handle, which follows the record. */

@@ -8,8 +8,12 @@ import {
 } from './attachments/attachment.js'
 import { Download, type DownloadProgress } from './attachments/download.js'
 import { confirmOnDaemon, forgetFile } from './attachments/forget.js'
+import { referencesIn } from './attachments/references.js'
 import { checkFunction, checkOptions, checkString } from './check.js'
 import { Doc } from './doc.js'
+import type { Engine } from './engine.js'
+import type { CopyOptions } from './handles/copies.js'
+import { checkMovable, type Movable } from './handles/moves.js'
 import { checkName } from './generated/bindings.js'
 import { init } from './init.js'
 import { Listeners } from './listeners.js'
@@ -36,9 +40,17 @@ export interface AttachmentOptions {
   onProgress?: ((progress: DownloadProgress) => void) | undefined
 }
 
+/** A handle knows only its engine, and the attachments belong to the document. */
+const syncedDocs = new WeakMap<Engine, SyncedDoc>()
+
 /** A document that is stored on this device, shared with other tabs, and synced with a daemon. `open` and workspaces make them. */
 export class SyncedDoc extends Doc {
   readonly name: string
+  /**
+   * Whether a reference has a key that is valid only in this document.
+   * @internal
+   */
+  readonly sealsFiles: boolean = false
   readonly #coordinator: Coordinator
   readonly #attaching = new Set<Promise<unknown>>()
 
@@ -47,6 +59,7 @@ export class SyncedDoc extends Doc {
     super()
     this.name = name
     this.#coordinator = new Coordinator(this.engine, name, hub)
+    syncedDocs.set(this.engine, this)
   }
 
   /**
@@ -144,11 +157,38 @@ export class SyncedDoc extends Doc {
   /** Stores a file on this device, and uploads it in the background. Keep the result in the document. */
   async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<Attachment> {
     const { type } = checkOptions(options, ['type'])
-    const [blob, mediaType, copy] = [
-      checkContent(file),
-      type === undefined ? undefined : checkString(type, 'type'),
-      newCopyId(),
-    ]
+    return this.#attach(checkContent(file), type === undefined ? undefined : checkString(type, 'type'))
+  }
+
+  /**
+   * Like `parent.copyHere(at, source)` for a list or map of this document, but first attaches the files to which the source refers
+   * in its own document. Like `attachment`, it waits while no daemon can deliver one.
+   */
+  async copyWithAttachments<At, Source extends Movable, Copy>(
+    parent: Movable & { copyHere(at: At, source: Source, options?: CopyOptions): Copy },
+    at: At,
+    source: Source,
+    options: CopyOptions & Pick<AttachmentOptions, 'signal'> = {},
+  ): Promise<Copy> {
+    const { newId, signal } = checkOptions(options, ['newId', 'signal'])
+    if (parent.engine !== this.engine) throw new RangeError('parent must be a list or map of this document')
+    const from = syncedDocs.get(checkMovable(source).engine)
+    const references = from === this ? [] : referencesIn(source)
+    for (const reference of references) {
+      if (from === undefined)
+        throw new TypeError('the source has attachments, but is not in a synced document')
+      if (from.sealsFiles || this.sealsFiles)
+        throw new TypeError('attachments cannot be copied into or out of a document of a vault')
+      const known = this.#coordinator.hub.data.files.matching({ ...reference, name: this.name })
+      if (known.some(({ state }) => ['upload', 'sent', 'stored'].includes(state))) continue
+      const blob = await from.attachment(reference, { signal })
+      // With the same copy id, the reference is valid here as it is, also inside a mark.
+      await this.#attach(blob, reference.type, reference.copy)
+    }
+    return parent.copyHere(at, source, { newId })
+  }
+
+  async #attach(blob: Blob, mediaType: string | undefined, copy = newCopyId()): Promise<Attachment> {
     const { data } = this.#coordinator.hub
     const { tabs } = data
     tabs.state('attaching', this.name, copy, true)

@@ -5,6 +5,7 @@ export type { DownloadProgress } from './attachments/download.js'
 export { BoundedCounter, GCounter, PnCounter, ReplicatedCounter, type CounterOptions } from './counters.js'
 export type { InitializeOptions } from './creation.js'
 export { Doc, type DocOptions, type TransactOptions } from './doc.js'
+export type { CopyOptions } from './handles/copies.js'
 export type { Neighbour } from './handles/cursors.js'
 export { Handle } from './handles/handle.js'
 export {
@@ -43,6 +44,7 @@ export {
   type Unsent,
 } from './status.js'
 export type { Token } from './sync/token.js'
+export type { Trash, Trashed } from './trash.js'
 export type * from './types.js'
 export { UndoManager, type UndoOptions } from './undo.js'
 export { openWorkspace, Workspace, type Listed, type WorkspaceOptions } from './workspace.js'

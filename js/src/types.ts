@@ -39,6 +39,12 @@ export interface Span {
  * value, in which `*` stands for one key or index, and `**` for any number of them.
  */
 export interface Shape {
+  /** Turns on moves and the trash, and turns off the guessing of templates and resets, like `schema.declared`. */
+  declared?: boolean
+  /** Map entries whose content counts once if several users create them alike. */
+  template?: readonly string[]
+  /** Counters for which writing 0 is a reset. */
+  resettable?: readonly string[]
   text?: readonly string[]
   counter?: readonly string[]
   flag?: readonly string[]

@@ -20,6 +20,12 @@ export interface Attachment {
 }
 
 export function checkAttachment(value: unknown): Attachment {
+  const attachment = parseAttachment(value)
+  if (attachment === undefined) throw wrongType('attachment', 'the result of attach', value)
+  return attachment
+}
+
+export function parseAttachment(value: unknown): Attachment | undefined {
   const { hash, size, type, copy }: Record<string, unknown> = isPlainObject(value) ? value : {}
   const isHex = (text: unknown, length: number): text is string =>
     typeof text === 'string' && text.length === length && /^[0-9a-f]+$/.test(text)
@@ -28,8 +34,7 @@ export function checkAttachment(value: unknown): Attachment {
     Number.isInteger(size) &&
     typeof type === 'string' &&
     (isHex(copy, 16) || copy === undefined || copy === null)
-  if (!isValid || (size as number) < 0 || (size as number) > MAX_BYTES)
-    throw wrongType('attachment', 'the result of attach', value)
+  if (!isValid || (size as number) < 0 || (size as number) > MAX_BYTES) return undefined
   return { hash, size: size as number, type, copy: copy ?? undefined }
 }
 

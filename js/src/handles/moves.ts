@@ -20,7 +20,7 @@ function isMovable(handle: unknown): handle is Movable {
   return handle instanceof Handle && 'kind' in handle
 }
 
-function checkMovable(source: unknown): Movable {
+export function checkMovable(source: unknown): Movable {
   if (!isMovable(source)) throw wrongType('source', 'the handle of a map, list or text', source)
   return source
 }

@@ -11,11 +11,14 @@ import {
   packShape,
   packValue,
 } from '../check.js'
+import type { Engine } from '../engine.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { pack } from '../packed.js'
 import { checkSchema, type Schema } from '../schema/schema.js'
 import { UNTYPED, type Source } from '../snapshot/snapshot.js'
 import type { Input, Scalar, Shape, Storable, Value } from '../types.js'
+import { copyToIndex, copyToKey, type CopyOptions } from './copies.js'
+import { defaultRules, deleteValue } from './deletion.js'
 import { Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
 import { moveToIndex, moveToKey, type Movable } from './moves.js'
@@ -29,6 +32,14 @@ function createIn<Created extends Movable>(map: MapHandle, handle: Created, kind
   const created = isRecord ? (handle.withAddress(raw.anchored(handle.address)) as Created) : handle
   map.engine.updated('local')
   return created
+}
+
+/** The handle of a copy. It has no schema, because that of the source need not hold at the destination. */
+type CopyOf<Source extends Movable> = { map: MapHandle; list: ListHandle; text: TextHandle }[Source['kind']]
+
+function openCopy<Source extends Movable>(source: Source, engine: Engine, address: string): CopyOf<Source> {
+  const classes = { map: MapHandle, list: ListHandle<Value>, text: TextHandle }
+  return new classes[source.kind](engine, address) as CopyOf<Source>
 }
 
 /**
@@ -105,14 +116,32 @@ export class MapHandle extends Handle<Record<string, Value>> {
     return source.withAddress(address) as Source
   }
 
-  /** Deletes a key, together with concurrent edits inside its value. */
+  /**
+   * Copies a map, list or text of any document to a key, with its marks and containers, and returns the handle of the copy. The
+   * records in it get new ids. `SyncedDoc.copyWithAttachments` also copies the attached files.
+   */
+  copyHere<Source extends Movable>(key: string, source: Source, options: CopyOptions = {}): CopyOf<Source> {
+    return openCopy(source, this.engine, copyToKey(source, this, key, options))
+  }
+
+  /** Deletes a key, together with concurrent edits inside its value. In a declared document, records go to the trash instead. */
   delete(key: string): void {
+    const rules = defaultRules(this.engine)
+    if (rules !== undefined && this.has(key)) {
+      deleteValue(this.engine, this.address + segment(key), rules)
+      return
+    }
     this.node = this.engine.raw.mapDelete(this.node, this.address, checkString(key, 'key'), false)
     this.engine.updated('local')
   }
 
-  /** Takes away what this replica has seen under a key. Concurrent edits inside its value stay. */
+  /** Takes away what this replica has seen under a key. Concurrent edits inside its value stay. In a declared document, a map or list is deleted as by `delete`. */
   remove(key: string): void {
+    const holds = (expected: Expected) => this.read(expected, segment(key)) !== undefined
+    if (this.engine.raw.isDeclared() && (holds(Expected.Map) || holds(Expected.List))) {
+      this.delete(key)
+      return
+    }
     this.node = this.engine.raw.mapDelete(this.node, this.address, checkString(key, 'key'), true)
     this.engine.updated('local')
   }
@@ -246,6 +275,11 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
   moveHere<Source extends Movable>(index: number, source: Source): Source {
     const address = moveToIndex(source, this, index)
     return source.withAddress(address) as Source
+  }
+
+  /** Like the method of a map. It inserts the copy at this index. */
+  copyHere<Source extends Movable>(index: number, source: Source, options: CopyOptions = {}): CopyOf<Source> {
+    return openCopy(source, this.engine, copyToIndex(source, this, index, options))
   }
 
   /** Replaces an element. */

@@ -4,6 +4,7 @@ import { checkIndex, checkString } from '../check.js'
 import type { Nested } from '../generated/bindings.js'
 import type { Cursor, Value } from '../types.js'
 import { cursorAt, positionOf, type Neighbour } from './cursors.js'
+import { defaultRules, deleteValue, type Rules } from './deletion.js'
 import { Handle } from './handle.js'
 
 export abstract class ListBase<Element> extends Handle<Element[]> implements Iterable<Element> {
@@ -17,15 +18,9 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
     return this.toJSON().values()
   }
 
-  /** Deletes elements, together with concurrent edits inside them. */
+  /** Deletes elements, together with concurrent edits inside them. In a declared document, records go to the trash instead. */
   delete(index: number, count = 1): void {
-    this.node = this.engine.raw.listDelete(
-      this.node,
-      this.address,
-      checkIndex(index, 'index'),
-      checkIndex(count, 'count'),
-    )
-    this.engine.updated('local')
+    deleteElements(this, checkIndex(index, 'index'), checkIndex(count, 'count'), defaultRules(this.engine))
   }
 
   /** Moves an element, so that it has the index `to` afterwards. */
@@ -57,6 +52,24 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
   elementAddress(index: number, kind?: Nested): string {
     return `${this.address}/~#${this.engine.raw.listElement(this.address, checkIndex(index, 'index'), kind)}`
   }
+}
+
+/** Deletes a checked range. Only with rules can its elements go to the trash. */
+export function deleteElements(
+  list: ListBase<unknown>,
+  index: number,
+  count: number,
+  rules: Rules | undefined,
+): void {
+  // A range beyond the end is refused below, before anything is deleted.
+  if (rules !== undefined && index + count <= list.length) {
+    list.engine.transact(() => {
+      for (let left = count; left > 0; left--) deleteValue(list.engine, list.elementAddress(index), rules)
+    })
+    return
+  }
+  list.node = list.engine.raw.listDelete(list.node, list.address, index, count)
+  list.engine.updated('local')
 }
 
 /** A node of a tree. The rows of a tree list each node before its children. */

@@ -7,6 +7,7 @@ import type { MapHandle } from '../handles/nested.js'
 import { pack, Packer, Tag } from '../packed.js'
 import type { Value } from '../types.js'
 import { reconcile } from './reconcile.js'
+import { declaredRules } from './records.js'
 import type { Behaviour } from './schema.js'
 
 export function checkElements<Init>(
@@ -85,7 +86,7 @@ export function replaceCollection<Init>(
   engine.updated('local')
 }
 
-/** The `fill` of a text or a list. What others start there is kept too, and equal content counts once. */
+/** The `fill` of a text or a list. What others start there is kept too, and equal content counts once unless the document is declared. */
 export function fillSequence<Init extends string | readonly unknown[]>(
   this: Behaviour<unknown, Init, unknown>,
   map: MapHandle,
@@ -93,7 +94,7 @@ export function fillSequence<Init extends string | readonly unknown[]>(
   input: Init,
 ): void {
   // That is how Rust starts an optional value, which it recognizes by the null.
-  if (input.length > 0) map.put(key, null)
+  if (input.length > 0 && !map.engine.raw.isDeclared()) map.put(key, null)
   reconcile(map.engine, map.address + segment(key), this, input)
 }
 
@@ -101,7 +102,10 @@ export function fillSequence<Init extends string | readonly unknown[]>(
 export function packRules<Init>(behaviour: Behaviour<unknown, Init, unknown>, input: Init): Uint8Array {
   const rules = new Map<string, string>()
   behaviour.addRules(input, '', rules)
-  return pack(Array.from(rules, ([pattern, rule]) => [rule, pattern]))
+  const types = Array.from(rules, ([pattern, rule]) => [rule, pattern])
+  return pack(
+    behaviour.records === undefined ? types : [...types, ...declaredRules(behaviour, behaviour.records)],
+  )
 }
 
 /** The error for initial content in a container that a shape cannot name. */

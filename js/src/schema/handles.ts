@@ -3,15 +3,19 @@
 import { checkIndex, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
+import { copyToIndex, copyToKey, type CopyOptions } from '../handles/copies.js'
+import { deleteValue } from '../handles/deletion.js'
 import { Handle, NO_NODE, segment } from '../handles/handle.js'
 import { checkFits, moveToIndex, moveToKey, type Movable } from '../handles/moves.js'
 import { MapHandle } from '../handles/nested.js'
-import { ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
+import { deleteElements, ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
 import { Packer, Tag } from '../packed.js'
 import type { Source } from '../snapshot/snapshot.js'
 import { packPart, packTyped, putPacked, readTyped } from './containers.js'
+import { adopt, putDeclared } from './declared.js'
 import { reconcile } from './reconcile.js'
-import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Schema } from './schema.js'
+import { declaredRules } from './records.js'
+import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Records, Schema } from './schema.js'
 
 /** A plain value. Of concurrent writes, the latest wins. */
 export class ValueHandle<Type> extends Handle<Type> {
@@ -40,12 +44,21 @@ export class ValueHandle<Type> extends Handle<Type> {
 /** The handles that can move to a place with this schema. */
 type SourceFor<Field extends Schema> = Extract<HandleOf<Field>, Movable>
 
-/** Runs an edit of a map or list, whose arguments have been checked. If the schema asks for moves, the edit enables them. */
-function withMoves<Result>(
-  { engine, address, kind }: Movable,
-  { behaviour }: Schema,
-  edit: () => Result,
-): Result {
+type TypedContainer = Movable & { readonly records: Records | undefined }
+
+/** Runs an edit. With a declared schema, it is one transaction, which first declares the document. */
+function declaring<Result>({ engine, address, records }: TypedContainer, edit: () => Result): Result {
+  if (records === undefined) return edit()
+  return engine.transact(() => {
+    if (!engine.raw.isDeclared()) engine.raw.declare(address)
+    return edit()
+  })
+}
+
+/** Runs an edit of a map or list, whose arguments have been checked. If the schema asks for moves or the trash, the edit enables them. */
+function withMoves<Result>(handle: TypedContainer, { behaviour }: Schema, edit: () => Result): Result {
+  const { engine, address, kind, records } = handle
+  if (records !== undefined) return declaring(handle, edit)
   if (behaviour.parts?.hasMovables !== true || engine.raw.hasMoves()) return edit()
   return engine.transact(() => {
     engine.raw.enableMoves(address, kind === 'list' ? Nested.List : Nested.Map)
@@ -62,18 +75,27 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   private readonly fieldAt: (key: string) => Schema
   /** All edits go through this handle, so it is the one that keeps the node number. */
   private readonly map: MapHandle
+  /** @internal */
+  readonly records: Records | undefined
 
   /** @internal */
-  constructor(engine: Engine, address: string, schema: Schema, fieldAt: (key: string) => Schema) {
+  constructor(
+    engine: Engine,
+    address: string,
+    schema: Schema,
+    fieldAt: (key: string) => Schema,
+    records?: Records,
+  ) {
     super(engine, address)
     this.schema = schema
     this.fieldAt = fieldAt
+    this.records = records
     this.map = new MapHandle(engine, address)
   }
 
   /** The handle for a key. */
   at<Key extends keyof Of & string>(key: Key): HandleOf<Of[Key]> {
-    return this.field(key).behaviour.open(this.engine, this.address + segment(key))
+    return this.field(key).behaviour.open(this.engine, this.address + segment(key), this.records)
   }
 
   /**
@@ -82,7 +104,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
     const { kind, behaviour } = this.field(key)
-    if (kind !== 'keyed' && behaviour.parts?.hasMovables === false) {
+    if (this.records === undefined && kind !== 'keyed' && behaviour.parts?.hasMovables === false) {
       // An object, record or list that has content is written as a whole, and needs no checked copy.
       const { bytes, hasContent } = packTyped(behaviour, value, key)
       if (hasContent) {
@@ -94,7 +116,8 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
     }
     const checked = behaviour.check(value, key)
     withMoves(this, this.schema, () => {
-      if (behaviour.parts?.hasMovables)
+      if (this.records !== undefined) putDeclared(this.untyped, key, behaviour, checked, this.records)
+      else if (behaviour.parts?.hasMovables)
         reconcile(this.engine, this.address + segment(key), behaviour, checked)
       else behaviour.replace(this.untyped, key, checked)
     })
@@ -106,20 +129,33 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    */
   reconcile(value: ObjectInit<Of>): void {
     const { behaviour } = this.schema
-    reconcile(this.engine, this.address, behaviour, behaviour.check(value, 'value'))
+    reconcile(this.engine, this.address, behaviour, behaviour.check(value, 'value'), this.records)
   }
 
   /** Like `MapHandle.moveHere`, for a container with the schema of this key. */
   moveHere<Key extends keyof Of & string>(key: Key, source: SourceFor<Of[Key]>): HandleOf<Of[Key]> {
     checkFits(source, this.at(key))
-    return this.field(key).behaviour.open(this.engine, moveToKey(source, this, key))
+    const address = declaring(this, () => moveToKey(source, this, key))
+    return this.field(key).behaviour.open(this.engine, address, this.records)
   }
 
-  /** Deletes a key, together with concurrent edits inside its value. */
+  /** Like `MapHandle.copyHere`, for a container with the schema of this key. */
+  copyHere<Key extends keyof Of & string>(
+    key: Key,
+    source: SourceFor<Of[Key]>,
+    options: CopyOptions = {},
+  ): HandleOf<Of[Key]> {
+    checkFits(source, this.at(key))
+    const address = declaring(this, () => copyToKey(source, this, key, options))
+    return this.field(key).behaviour.open(this.engine, address, this.records)
+  }
+
+  /** Deletes a key, together with concurrent edits inside its value. With a declared schema, records go to the trash instead. */
   delete(key: keyof Of & string): void {
-    this.field(key)
+    const { behaviour } = this.field(key)
     withMoves(this, this.schema, () => {
-      this.untyped.delete(key)
+      if (this.records === undefined || !this.untyped.has(key)) this.untyped.delete(key)
+      else deleteValue(this.engine, this.address + segment(key), declaredRules(behaviour, this.records))
     })
   }
 
@@ -134,7 +170,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
 
   /** @internal */
   withAddress(address: string): Movable {
-    return this.schema.behaviour.open(this.engine, address) as Movable
+    return this.schema.behaviour.open(this.engine, address, this.records) as Movable
   }
 
   /** The same map without a schema, which also has the keys that the schema does not know. */
@@ -168,9 +204,10 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
   override at<Key extends string>(key: Key): HandleOf<Record<string, Entry>[Key]> {
     const { kind, behaviour } = this.field(key)
     const address = this.address + segment(key)
-    if (kind === 'map') return behaviour.open(this.engine, this.engine.raw.recordAddress(address))
+    if (kind === 'map')
+      return behaviour.open(this.engine, this.engine.raw.recordAddress(address), this.records)
     const canMove = kind === 'list' || kind === 'text'
-    return behaviour.open(this.engine, canMove ? this.engine.raw.anchored(address) : address)
+    return behaviour.open(this.engine, canMove ? this.engine.raw.anchored(address) : address, this.records)
   }
 
   get(key: string): Infer<Entry> | undefined {
@@ -189,18 +226,28 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
   }
 }
 
-function insertTyped(list: ListBase<unknown>, index: number, elements: Uint8Array): void {
-  list.node = list.engine.raw.insertTyped(list.node, list.address, index, elements)
+function insertTyped(
+  list: ListBase<unknown> & TypedContainer,
+  { behaviour }: Schema,
+  index: number,
+  elements: Uint8Array,
+): void {
+  const { engine, records } = list
+  const following = records === undefined ? 0 : list.length - index
+  list.node = engine.raw.insertTyped(list.node, list.address, index, elements)
+  if (records === undefined || behaviour.parts === undefined) return
+  for (let at = index; at < list.length - following; at++)
+    adopt(engine, list.elementAddress(at), behaviour, records)
 }
 
 /** An edit beyond the end of the list throws, and must not have enabled moves by then. */
 function editUpTo<Result>(
-  list: ListBase<unknown> & Movable,
+  list: ListBase<unknown> & TypedContainer,
   schema: Schema,
   end: number,
   edit: () => Result,
 ): Result {
-  const asksForMoves = schema.behaviour.parts?.hasMovables === true
+  const asksForMoves = list.records !== undefined || schema.behaviour.parts?.hasMovables === true
   return asksForMoves && end <= list.length ? withMoves(list, schema, edit) : edit()
 }
 
@@ -208,12 +255,15 @@ function editUpTo<Result>(
 export class TypedListHandle<Element extends ElementSchema> extends ListBase<Infer<Element>> {
   private readonly schema: Schema
   private readonly element: ElementSchema
+  /** @internal */
+  readonly records: Records | undefined
 
   /** @internal */
-  constructor(engine: Engine, address: string, schema: Schema, element: Element) {
+  constructor(engine: Engine, address: string, schema: Schema, element: Element, records?: Records) {
     super(engine, address)
     this.schema = schema
     this.element = element
+    this.records = records
   }
 
   get(index: number): Infer<Element> | undefined {
@@ -223,7 +273,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** The handle for an element. It follows the element when that moves. */
   at(index: number): HandleOf<Element> {
-    return this.element.behaviour.open(this.engine, this.elementAddress(index))
+    return this.element.behaviour.open(this.engine, this.elementAddress(index), this.records)
   }
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
@@ -233,7 +283,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
       packPart(this.element.behaviour, value, out, 'value')
     })
     return editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
-      insertTyped(this, index, bytes)
+      insertTyped(this, this.element, index, bytes)
       // A listener may move the element.
       const handle = this.at(index)
       this.engine.updated('local')
@@ -245,7 +295,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
   insertAll(index: number, values: readonly InitOf<Element>[]): void {
     const { bytes } = packTyped(this.schema.behaviour, values, 'values')
     editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
-      insertTyped(this, index, bytes)
+      insertTyped(this, this.element, index, bytes)
       this.engine.updated('local')
     })
   }
@@ -256,26 +306,36 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   override delete(index: number, count = 1): void {
     editUpTo(this, this.schema, checkIndex(index, 'index') + checkIndex(count, 'count'), () => {
-      super.delete(index, count)
+      if (this.records === undefined) super.delete(index, count)
+      else deleteElements(this, index, count, declaredRules(this.element.behaviour, this.records))
     })
   }
 
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly InitOf<Element>[]): void {
     const { behaviour } = this.schema
-    reconcile(this.engine, this.address, behaviour, behaviour.check(values, 'values'))
+    reconcile(this.engine, this.address, behaviour, behaviour.check(values, 'values'), this.records)
   }
 
   /** Like `ListHandle.moveHere`, for a container with the schema of the elements. */
   moveHere(index: number, source: SourceFor<Element>): HandleOf<Element> {
     const { behaviour } = this.element
     checkFits(source, behaviour.open(this.engine, this.address))
-    return behaviour.open(this.engine, moveToIndex(source, this, index))
+    const address = declaring(this, () => moveToIndex(source, this, index))
+    return behaviour.open(this.engine, address, this.records)
+  }
+
+  /** Like `ListHandle.copyHere`, for a container with the schema of the elements. */
+  copyHere(index: number, source: SourceFor<Element>, options: CopyOptions = {}): HandleOf<Element> {
+    const { behaviour } = this.element
+    checkFits(source, behaviour.open(this.engine, this.address))
+    const address = declaring(this, () => copyToIndex(source, this, index, options))
+    return behaviour.open(this.engine, address, this.records)
   }
 
   /** @internal */
   withAddress(address: string): Movable {
-    return this.schema.behaviour.open(this.engine, address) as Movable
+    return this.schema.behaviour.open(this.engine, address, this.records) as Movable
   }
 
   toJSON(): Infer<Element>[] {
@@ -292,12 +352,14 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data>> {
   private readonly schema: Schema
   private readonly dataSchema: Schema
+  private readonly records: Records | undefined
 
   /** @internal */
-  constructor(engine: Engine, address: string, schema: Schema, data: Data) {
+  constructor(engine: Engine, address: string, schema: Schema, data: Data, records?: Records) {
     super(engine, address)
     this.schema = schema
     this.dataSchema = data
+    this.records = records
   }
 
   /** Creates a node with this data, by default after its siblings, and returns its id. */
@@ -312,7 +374,7 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
 
   /** The handle for the content of a node. */
   data(node: string): HandleOf<Data> {
-    return this.dataSchema.behaviour.open(this.engine, this.dataAddress(node))
+    return this.dataSchema.behaviour.open(this.engine, this.dataAddress(node), this.records)
   }
 
   toJSON(): TreeRow<Infer<Data>>[] {

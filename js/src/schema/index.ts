@@ -9,8 +9,9 @@ export {
   min,
   multiValue,
   removeWinsSet,
+  resettableCounter,
   set,
   text,
 } from './leaves.js'
-export { list, movable, object, optional, record, tree } from './nested.js'
+export { declared, list, movable, object, optional, record, template, tree } from './nested.js'
 export { bigint, boolean, bytes, date, nullable, number, oneOf, string } from './plain.js'

@@ -65,6 +65,11 @@ export function counter(): Schema<number, number, CounterHandle, 'keyed'> {
   })
 }
 
+/** A counter of a declared schema for which writing 0 is a reset: if two users do so concurrently, it is subtracted once. */
+export function resettableCounter(): Schema<number, number, CounterHandle, 'keyed'> {
+  return new Schema('keyed', { ...counter().behaviour, intent: 'resettable' })
+}
+
 type FlagSchema = Schema<boolean, boolean, FlagHandle, 'keyed'>
 
 function flagOf(leaf: Leaf): FlagSchema {

@@ -88,7 +88,7 @@ function asksForMoves({ behaviour }: Schema): boolean {
 }
 
 function partsLike(part: Schema): Parts {
-  return { areAlike: true, hasMovables: asksForMoves(part), at: () => part.behaviour }
+  return { areAlike: true, hasMovables: asksForMoves(part), keys: ['*'], at: () => part.behaviour }
 }
 
 /**
@@ -98,12 +98,35 @@ function partsLike(part: Schema): Parts {
 export function movable<Inner extends Schema<unknown, unknown, unknown, 'map' | 'list' | 'text'>>(
   inner: Inner,
 ): Inner {
-  const { kind, behaviour } = checkSchema(inner, 'inner', 'the schema of a text, list, object or record', [
-    'map',
-    'list',
-    'text',
-  ])
+  const { kind, behaviour } = checkContainer(inner)
   return new Schema(kind, { ...behaviour, isMovable: true }) as Inner
+}
+
+/**
+ * Turns on moves and the trash for the schema of a document, and turns off the guessing of templates and resets. A deleted record
+ * goes to `doc.trash`, from where an undo or a write of its id brings it back with all edits. The records are the values that are
+ * `movable`. If none is, they are the objects with an id, and every deleted object goes to the trash.
+ */
+export function declared<Root extends MapSchema>(root: Root): Root {
+  const { kind, behaviour } = checkSchema(root, 'root', 'an object or record schema', ['map'])
+  const records = asksForMoves(root) ? 'movables' : 'maps'
+  return new Schema(kind, {
+    ...behaviour,
+    records,
+    open: (engine, address, outer) => behaviour.open(engine, address, outer ?? records),
+  }) as Root
+}
+
+/** A value under a key of a declared schema whose content counts once if several users create it alike, such as a daily checklist. */
+export function template<Inner extends Schema<unknown, unknown, unknown, 'map' | 'list' | 'text'>>(
+  inner: Inner,
+): Inner {
+  const { kind, behaviour } = checkContainer(inner)
+  return new Schema(kind, { ...behaviour, intent: 'template' }) as Inner
+}
+
+function checkContainer(inner: unknown): Schema {
+  return checkSchema(inner, 'inner', 'the schema of a text, list, object or record', ['map', 'list', 'text'])
 }
 
 function noField(key: string): TypeError {
@@ -136,6 +159,7 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
     parts: {
       areAlike: false,
       hasMovables: [...all.values()].some(asksForMoves),
+      keys: [...all.keys()],
       at: (key) => all.get(key)?.behaviour,
     },
     accepts: isPlainObject,
@@ -163,7 +187,7 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       return content as ObjectContent<Of>
     },
     check: (input, name) => checkEntries(input, name, fieldAt),
-    open: (engine, address) => new ObjectHandle<Of>(engine, address, schema, fieldAt),
+    open: (engine, address, records) => new ObjectHandle<Of>(engine, address, schema, fieldAt, records),
     addRules: (input, pattern, rules) => {
       for (const [key, value] of Object.entries(input))
         fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
@@ -242,7 +266,8 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
       })
     },
     check: (input, name) => checkEntries(input, name, () => entry),
-    open: (engine, address) => new RecordHandle<Entry>(engine, address, schema, () => entry),
+    open: (engine, address, records) =>
+      new RecordHandle<Entry>(engine, address, schema, () => entry, records),
     addRules: (input, pattern, rules) => {
       for (const value of Object.values(input)) behaviour.addRules(value, `${pattern}/*`, rules)
     },
@@ -329,7 +354,7 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
       return elements
     },
     check: (input, name) => checkElements(behaviour, input, name),
-    open: (engine, address) => new TypedListHandle(engine, address, schema, element),
+    open: (engine, address, records) => new TypedListHandle(engine, address, schema, element, records),
     addRules: (input, pattern, rules) => {
       for (const value of input) behaviour.addRules(value, `${pattern}/*`, rules)
     },
@@ -392,7 +417,7 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
         return { depth, data: behaviour.check(row.data, `${rowName}.data`) }
       })
     },
-    open: (engine, address) => new TypedTreeHandle(engine, address, schema, data),
+    open: (engine, address, records) => new TypedTreeHandle(engine, address, schema, data, records),
     addRules: (rows, pattern) => {
       if (rows.length > 0) throw noInitialContent(pattern, 'a tree')
     },

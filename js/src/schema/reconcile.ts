@@ -6,34 +6,41 @@
 import { isPlainObject } from '../check.js'
 import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
-import { Expected, idFields } from '../generated/bindings.js'
+import { Expected } from '../generated/bindings.js'
+import type { Rules } from '../handles/deletion.js'
 import { segment } from '../handles/handle.js'
 import { MapHandle } from '../handles/nested.js'
 import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
-import type { Behaviour, Parts } from './schema.js'
-
-type Field = Behaviour<unknown, unknown, unknown>
-
-/** The fields by which Rust recognizes a record, best first. They are read once the module is loaded. */
-let knownIdFields: string[] | undefined
+import { declaredRules, idOf, isRecord, type Field } from './records.js'
+import type { Parts, Records } from './schema.js'
 
 /** Writes checked input to the map or list at an address. */
-export function reconcile(engine: Engine, address: string, field: Field, input: unknown): void {
+export function reconcile(
+  engine: Engine,
+  address: string,
+  field: Field,
+  input: unknown,
+  records?: Records,
+): void {
   const { raw } = engine
-  const plan = new Plan(field, input, raw.get(address, Expected.Any))
+  const plan = new Plan(field, input, raw.get(address, Expected.Any), records)
   engine.transact(() => {
+    if (records !== undefined && !raw.isDeclared()) raw.declare(address)
     raw.reconcile(address, pack(plan.value as Value), pack(plan.rules))
     const top = raw.pointer(address) ?? ''
-    for (const { map, key, field, input } of plan.replacements)
-      field.replace(new MapHandle(engine, raw.addressAt(top + map)), key, input)
+    for (const { map, key, field, input, isNew } of plan.replacements) {
+      const parent = new MapHandle(engine, raw.addressAt(top + map))
+      // A record that has come back from the trash has brought its own container, with the edits of others.
+      const isBack = records !== undefined && isNew && parent.has(key)
+      if (!isBack) field.replace(parent, key, input)
+    }
   })
 }
 
-function idOf(value: unknown): unknown {
-  if (!isPlainObject(value)) return undefined
-  knownIdFields ??= idFields()
-  return knownIdFields.map((field) => value[field]).find((id) => id !== undefined)
+/** The rules with which a declared schema would write a new value. */
+export function rulesFor(field: Field, value: unknown, records: Records): Rules {
+  return new Plan(field, value, undefined, records).rules
 }
 
 /** The id of a record, or else its content. */
@@ -83,32 +90,38 @@ function below({ pointer, pattern }: Position, parts: Parts, key: string): Posit
 class Plan {
   readonly value: unknown
   /** The changed containers that no shape can name. They are written afterwards, each in the map at a pointer. */
-  readonly replacements: { map: string; key: string; field: Field; input: unknown }[] = []
+  readonly replacements: { map: string; key: string; field: Field; input: unknown; isNew: boolean }[] = []
   readonly #types = new Map<string, string>()
   readonly #movablePatterns = new Set<string>()
   /** The stored records that may move, by their schemas and identities. */
   readonly #records = new Map<Parts | undefined, Map<string, unknown>>()
+  readonly #field: Field
+  readonly #declared: Records | undefined
 
-  constructor(field: Field, input: unknown, stored: unknown) {
+  constructor(field: Field, input: unknown, stored: unknown, declared: Records | undefined) {
+    this.#field = field
+    this.#declared = declared
     const top = { pointer: '', pattern: '' }
     this.#findRecords(field, stored, top)
     this.value = this.#storedForm(field, input, stored, top)
   }
 
   /** The rules of the shape, each as its name and its pattern. */
-  get rules(): string[][] {
+  get rules(): Rules {
     const types = Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
+    if (this.#declared !== undefined) return types.concat(declaredRules(this.#field, this.#declared))
     return types.concat(Array.from(this.#movablePatterns, (pattern) => ['movable', pattern]))
   }
 
   #findRecords(field: Field, stored: unknown, at: Position): void {
     const { parts } = field
-    if (parts?.hasMovables !== true || !field.accepts(stored)) return
+    if (parts === undefined || !field.accepts(stored)) return
+    if (!parts.hasMovables && this.#declared !== 'maps') return
     for (const [key, value] of Object.entries(stored as object)) {
       const part = parts.at(key)
       if (part === undefined) continue
       const position = below(at, parts, key)
-      if (part.isMovable) {
+      if (this.#mayMove(part, value, position, Array.isArray(stored))) {
         this.#movablePatterns.add(position.pattern)
         const records = this.#records.get(part.parts) ?? new Map<string, unknown>()
         records.set(identityOf(part, value), value)
@@ -118,16 +131,25 @@ class Plan {
     }
   }
 
+  /** Unless the schema names its records, a map under a key is one only if that key is its id. */
+  #mayMove(field: Field, value: unknown, at: Position, isElement: boolean): boolean {
+    if (at.pattern === '' || !isRecord(field, value, this.#declared)) return false
+    return this.#declared !== 'maps' || isElement || at.pointer.endsWith(segment(String(idOf(value))))
+  }
+
   /** The stored record that a movable one continues, given the one that has been in its place. */
   #originOf(field: Field, input: unknown, inPlace: unknown): unknown {
     const identity = identityOf(field, input)
     if (inPlace !== undefined && identityOf(field, inPlace) === identity) return inPlace
-    return this.#records.get(field.parts)?.get(identity) ?? inPlace
+    // A record with another id goes to the trash, and takes its unknown keys with it.
+    const isReplaced =
+      this.#declared !== undefined && idOf(input) !== undefined && idOf(inPlace) !== undefined
+    return this.#records.get(field.parts)?.get(identity) ?? (isReplaced ? undefined : inPlace)
   }
 
-  #storedForm(field: Field, input: unknown, inPlace: unknown, at: Position): unknown {
+  #storedForm(field: Field, input: unknown, inPlace: unknown, at: Position, isElement = false): unknown {
     const { parts } = field
-    const mayMove = field.isMovable === true && at.pattern !== ''
+    const mayMove = this.#mayMove(field, input, at, isElement)
     if (mayMove) this.#movablePatterns.add(at.pattern)
     const stored = mayMove ? this.#originOf(field, input, inPlace) : inPlace
     if (parts === undefined) {
@@ -142,7 +164,7 @@ class Plan {
     if (element === undefined) return input
     const matches = matchElements(element, input, Array.isArray(stored) ? stored : [])
     return input.map((value, index) =>
-      this.#storedForm(element, value, matches[index], below(at, parts, String(index))),
+      this.#storedForm(element, value, matches[index], below(at, parts, String(index)), true),
     )
   }
 
@@ -166,7 +188,7 @@ class Plan {
       }
       if (before !== undefined) setEntry(entries, key, before)
       if (before === undefined || !readsAs(field, before, value))
-        this.replacements.push({ map: at.pointer, key, field, input: value })
+        this.replacements.push({ map: at.pointer, key, field, input: value, isNew: before === undefined })
     }
     return entries
   }

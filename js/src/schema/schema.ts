@@ -10,12 +10,17 @@ import type { ValueHandle } from './handles.js'
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
 export type Kind = 'plain' | 'text' | 'list' | 'map' | 'keyed'
 
+/** Which values a declared schema treats as records: those that it calls movable, or maps if it has none. */
+export type Records = 'movables' | 'maps'
+
 /** The fields of an object, the entries of a record, or the elements of a list. */
 export interface Parts {
   /** Whether all have one schema, whatever their keys are. */
   readonly areAlike: boolean
   /** Whether one of them, or something in one, is movable. */
   readonly hasMovables: boolean
+  /** The keys of the fields, or `*` if all are alike. */
+  readonly keys: readonly string[]
   at(key: string): Behaviour<unknown, unknown, unknown> | undefined
 }
 
@@ -28,6 +33,10 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   /** Whether no rule of a shape can create this container. */
   readonly hasNoRule?: boolean
   readonly isMovable?: boolean
+  /** What the app has asked for by name, because a declared document does not guess it. */
+  readonly intent?: 'template' | 'resettable'
+  /** Only the outermost field of a declared schema has this. Handles pass it on to those below them. */
+  readonly records?: Records
   readonly parts?: Parts
   /** Whether a stored value has this type. Its parts need not. */
   accepts(stored: unknown): boolean
@@ -39,7 +48,7 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   readonly entry?: EntryReader
   /** Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call writes nothing. */
   check(input: unknown, name: string): Init
-  open(engine: Engine, address: string): Typed
+  open(engine: Engine, address: string, records?: Records): Typed
   /** Adds the rules, by their patterns, with which initial content gets this type. Throws if initial content cannot have it. */
   addRules(input: Init, pattern: string, rules: Map<string, string>): void
   /**

@@ -32,6 +32,8 @@ export function refuseReuse(): Promise<never> {
 export class VaultDoc extends SyncedDoc {
   readonly #owner: Owner
   readonly #status = new StatusSource(this.#read.bind(this))
+  /** @internal */
+  override readonly sealsFiles = true
   readonly #attaching = new Set<Promise<unknown>>()
   #link: { pair: Pair; carrier: SyncedDoc; presence: SealedPresence; unsubscribe: Unsubscribe } | undefined
   #closing: Promise<void> | undefined

@@ -8,13 +8,17 @@ const MARK: &str = "~:";
 /// Appends the anchor of the map, list or text at a JSON pointer, if there is one.
 pub(crate) fn push(address: &mut String, doc: &Doc, pointer: &str) {
     let Some(id) = doc.container_id(pointer) else { return };
-    let bytes = id.to_bytes();
-    address.reserve(MARK.len() + 2 * bytes.len());
     address.push_str(MARK);
-    // Each half of a byte becomes one of the letters `a` to `p`.
+    push_id(address, &id);
+}
+
+/// Each half of a byte becomes one of the letters `a` to `p`.
+pub(crate) fn push_id(text: &mut String, id: &ContainerId) {
+    let bytes = id.to_bytes();
+    text.reserve(2 * bytes.len());
     for byte in bytes {
-        address.push(char::from(b'a' + (byte >> 4)));
-        address.push(char::from(b'a' + (byte & 15)));
+        text.push(char::from(b'a' + (byte >> 4)));
+        text.push(char::from(b'a' + (byte & 15)));
     }
 }
 
@@ -48,8 +52,12 @@ pub(crate) fn is_in(steps: &str) -> bool {
 }
 
 fn locate(doc: &Doc, anchor: &str) -> Option<String> {
+    doc.locate(&parse_id(anchor)?)
+}
+
+pub(crate) fn parse_id(anchor: &str) -> Option<ContainerId> {
     let half = |letter: u8| letter.wrapping_sub(b'a');
     let (pairs, _) = anchor.as_bytes().as_chunks();
     let bytes: Vec<u8> = pairs.iter().map(|[high, low]| half(*high) << 4 | half(*low)).collect();
-    doc.locate(&ContainerId::from_bytes(&bytes).ok()?)
+    ContainerId::from_bytes(&bytes).ok()
 }

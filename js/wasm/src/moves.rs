@@ -10,7 +10,7 @@ use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, error, range_error, type_error};
 
-fn refused(cause: MoveError) -> JsValue {
+pub(crate) fn refused(cause: MoveError) -> JsValue {
     match cause {
         MoveError::NotMovable => type_error(cause),
         MoveError::IntoItself | MoveError::TooDeep => range_error(cause),
@@ -33,6 +33,15 @@ impl RawDoc {
             Nested::Text => !found.is_map() && found.list_len().is_none(),
         };
         if fits { Ok(id) } else { Err(other_type(&pointer)) }
+    }
+
+    /// The container that goes to the trash if another moves to its key. One around the source is only unwrapped.
+    fn displaced(&self, source: &ContainerId, map: &str, key: &str) -> Option<ContainerId> {
+        let doc = Some(self.read()).filter(|doc| doc.is_declared())?;
+        let map = address::pointer_of(&doc, map).ok()??;
+        let pointer = format!("{map}/{}", key.replace('~', "~0").replace('/', "~1"));
+        let is_around = format!("{}/", doc.locate(source)?).starts_with(&format!("{pointer}/"));
+        if is_around { None } else { doc.container_id(&pointer) }
     }
 
     fn address_of(&self, id: &ContainerId) -> Result<String> {
@@ -63,8 +72,18 @@ impl RawDoc {
     #[wasm_bindgen(js_name = moveToKey)]
     pub fn move_to_key(&mut self, source: &str, kind: Nested, map: &str, key: &str) -> Result<String> {
         let id = self.movable(source, kind)?;
+        let displaced = self.displaced(&id, map, key);
         self.edit(map, Target::Map, &mut |slot| {
-            slot.with_map(|map| map.move_here(key, &id).map_err(refused))
+            slot.with_map(|map| {
+                if let Some(displaced) = &displaced {
+                    map.move_to_trash(displaced).map_err(refused)?;
+                }
+                let result = map.move_here(key, &id);
+                if let (Err(_), Some(displaced)) = (&result, &displaced) {
+                    map.restore_from_trash(displaced).map_err(refused)?;
+                }
+                result.map_err(refused)
+            })
         })?;
         self.address_of(&id)
     }

@@ -54,7 +54,7 @@ pub(crate) fn is_empty_collection(value: &Value) -> bool {
     }
 }
 
-fn value_error(error: ValueError) -> JsValue {
+pub(crate) fn value_error(error: ValueError) -> JsValue {
     if matches!(error.kind(), ValueErrorKind::TooDeep { .. } | ValueErrorKind::TooManyKeys { .. }) {
         range_error(error)
     } else {
@@ -78,6 +78,11 @@ pub(crate) fn unpack_shape(rules: &[u8]) -> Result<Option<Shape>> {
             "set" => shape.set(pattern),
             "atomic" => shape.atomic(pattern),
             "movable" => shape.movable(pattern),
+            "declared" => shape.declared(),
+            "template" => shape.template(pattern),
+            "resettable" => shape.resettable(pattern),
+            // The patterns of a schema start at the value, even if they select nothing in it.
+            "placed" => shape.at(""),
             "key" => shape.key(pattern, field),
             "tag" => shape.tag(pattern, field),
             _ => return Err(type_error(format_args!("a shape has no rule {rule:?}"))),
@@ -103,7 +108,7 @@ type Write<'w> = &'w dyn Fn(&mut MapMut<'_>) -> std::result::Result<(), ValueErr
 
 /// Each write starts at the nearest map, because the pointer from the root would take a key `-` for the end of a list.
 impl RawDoc {
-    fn write(&mut self, map: &Place<'_>, write: Write<'_>) -> Result<()> {
+    pub(crate) fn write(&mut self, map: &Place<'_>, write: Write<'_>) -> Result<()> {
         self.transact(&mut |tx| {
             map.edit(tx, &mut |slot| slot.with_map(|map| write(map).map_err(value_error)))
         })

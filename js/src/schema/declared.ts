@@ -1,0 +1,43 @@
+// The writes of a declared schema that can remove records or bring them back. Each needs an open transaction.
+
+import type { Engine } from '../engine.js'
+import { isEqual } from '../equal.js'
+import { Expected } from '../generated/bindings.js'
+import { deleteValue } from '../handles/deletion.js'
+import { segment } from '../handles/handle.js'
+import type { MapHandle } from '../handles/nested.js'
+import { pack } from '../packed.js'
+import { reconcile, rulesFor } from './reconcile.js'
+import { declaredRules, idOf, isRecord, needsReconciling, type Field } from './records.js'
+import type { Records } from './schema.js'
+
+/** Writes checked input under a key. If card 2 is put where card 1 is, card 1 goes to the trash, and card 2 may come from there. */
+export function putDeclared(
+  map: MapHandle,
+  key: string,
+  field: Field,
+  input: unknown,
+  records: Records,
+): void {
+  const { engine } = map
+  const address = map.address + segment(key)
+  const stored = map.get(key)
+  const isOwnRecord = isRecord(field, input, records)
+  const isOther = isOwnRecord && (stored === undefined || !isEqual(idOf(stored), idOf(input)))
+  if (isOther && stored !== undefined) deleteValue(engine, address, declaredRules(field, records))
+  if (isOther && field.intent === undefined) {
+    field.replace(map, key, input)
+    adopt(engine, address, field, records)
+  } else if (isOwnRecord || needsReconciling(field, records)) {
+    reconcile(engine, address, field, input, records)
+  } else {
+    field.replace(map, key, input)
+  }
+}
+
+/** Brings back the records whose ids are in the value that has just been created at an address. */
+export function adopt(engine: Engine, address: string, field: Field, records: Records): void {
+  const created: unknown = engine.raw.get(address, Expected.Any)
+  if (isRecord(field, created, records) || needsReconciling(field, records))
+    engine.raw.adopt(address, pack(rulesFor(field, created, records)))
+}

@@ -1,0 +1,100 @@
+//! The trash of a declared document, and the edits that move records into it and out of it.
+
+use crdt::doc::{ContainerId, MoveError, Trashed};
+use wasm_bindgen::prelude::*;
+
+use crate::address::{Place, Target};
+use crate::anchor;
+use crate::doc::RawDoc;
+use crate::error::{Result, check_position};
+use crate::moves::refused;
+use crate::pack::Packer;
+use crate::values::unpack_shape;
+
+fn parse_id(id: &str) -> Result<ContainerId> {
+    anchor::parse_id(id).ok_or_else(|| refused(MoveError::NotFound))
+}
+
+fn pack_trashed(record: Trashed, out: &mut Packer) {
+    let mut id = String::new();
+    anchor::push_id(&mut id, &record.id);
+    out.object(&[
+        ("id", &id),
+        ("value", &record.value),
+        ("from", &record.from),
+        ("deletedAt", &(record.deleted_at_ms as f64)),
+        ("deletedBy", &record.deleted_by),
+    ]);
+}
+
+#[wasm_bindgen]
+impl RawDoc {
+    #[wasm_bindgen(js_name = isDeclared)]
+    pub fn is_declared(&self) -> bool {
+        self.read().is_declared()
+    }
+
+    /// Fails if the container at the address cannot be edited.
+    pub fn declare(&mut self, address: &str) -> Result<()> {
+        Place::for_edit(&self.read(), address, Target::Shown)?;
+        self.transact(&mut |tx| {
+            tx.declare();
+            Ok(())
+        })
+    }
+
+    /// Deletes the entry or element at an address. The shape says whether it goes to the trash.
+    #[wasm_bindgen(js_name = deleteValue)]
+    pub fn delete_value(&mut self, address: &str, rules: &[u8]) -> Result<()> {
+        let shape = unpack_shape(rules)?.unwrap_or_default();
+        let (map, path) = Place::for_edit(&self.read(), address, Target::Shown)?.in_enclosing_map();
+        self.write(&map, &|map| map.delete_value_with(&path, &shape).map(drop))
+    }
+
+    /// Brings back the records whose ids are in the value that has just been created at an address.
+    pub fn adopt(&mut self, address: &str, rules: &[u8]) -> Result<()> {
+        let shape = unpack_shape(rules)?.unwrap_or_default();
+        let (map, path) = Place::for_edit(&self.read(), address, Target::Shown)?.in_enclosing_map();
+        self.write(&map, &|map| {
+            map.adopt(&path, &shape);
+            Ok(())
+        })
+    }
+
+    pub fn trash(&self) -> JsValue {
+        let records = self.read().trash();
+        Packer::build(|out| out.array_of(records, pack_trashed))
+    }
+
+    #[wasm_bindgen(js_name = restoreFromTrash)]
+    pub fn restore_from_trash(&mut self, id: &str) -> Result<()> {
+        let id = parse_id(id)?;
+        self.transact(&mut |tx| tx.restore_from_trash(&id).map_err(refused))
+    }
+
+    #[wasm_bindgen(js_name = restoreToIndex)]
+    pub fn restore_to_index(&mut self, id: &str, list: &str, index: usize) -> Result<()> {
+        check_position(index, self.list_length_at(list)?)?;
+        let id = parse_id(id)?;
+        if self.read().locate(&id).is_some() {
+            return Err(refused(MoveError::NotFound));
+        }
+        self.edit(list, Target::List, &mut |slot| slot.list()?.move_here(index, &id).map_err(refused))
+    }
+
+    #[wasm_bindgen(js_name = deleteFromTrash)]
+    pub fn delete_from_trash(&mut self, id: &str) -> Result<()> {
+        let id = parse_id(id)?;
+        self.transact(&mut |tx| tx.delete_from_trash(&id).map_err(refused))
+    }
+
+    #[wasm_bindgen(js_name = emptyTrash)]
+    pub fn empty_trash(&mut self, before_ms: f64) -> Result<usize> {
+        let mut count = 0;
+        self.transact(&mut |tx| {
+            count = tx.empty_trash(before_ms as u64);
+            Ok(())
+        })?;
+        Ok(count)
+    }
+}
