@@ -17,7 +17,7 @@ struct Card {
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let shape = Shape::new().movable("/*/*").text("/*/*/notes");
+    let shape = Shape::new().declared().text("/*/*/notes");
     let board = Board { todo: vec![Card { id: 1, notes: "Bring a tent.".into() }], done: Vec::new() };
     let mut alice = Doc::new(ReplicaId::from_u128(1));
     alice.initialize_with(&board, &shape)?;

@@ -41,7 +41,9 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::api::doc::Doc;
 use crate::api::read::cursor::Cursor;
-use crate::changes::change::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, TreePatch};
+use crate::changes::change::{
+    Candidate, Change, Conflict, MarkedRange, Move, Origin, Patch, Rule, TreePatch,
+};
 use crate::text::{Extent, Text, TextPatch};
 use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::hex::{hex, unhex};
@@ -56,13 +58,19 @@ shown! {
         Origin::Remote => fields!(out, kind: "remote"),
         Origin::Undo => fields!(out, kind: "undo"),
     };
-    [] Change: |change, out| fields!(
-        out,
-        origin: &change.origin,
-        authors: &change.authors,
-        patches: &change.patches,
-        conflicts: &change.conflicts
-    );
+    [] Change: |change, out| {
+        let mut map = out.serialize_map(None)?;
+        map.serialize_entry("origin", &change.origin)?;
+        map.serialize_entry("authors", &change.authors)?;
+        map.serialize_entry("patches", &change.patches)?;
+        map.serialize_entry("conflicts", &change.conflicts)?;
+        // A change without moves keeps the form that earlier releases give it.
+        if !change.moves.is_empty() {
+            map.serialize_entry("moves", &change.moves)?;
+        }
+        map.end()
+    };
+    [] Move: |moved, out| fields!(out, from: &moved.from, to: &moved.to);
     [] Rule: |rule, out| out.serialize_str(match rule {
         Rule::Later => "later",
         Rule::Circle => "circle",

@@ -3,6 +3,8 @@
 //! The diff compares words first. A diff of characters alone would keep stray letters of a rewritten sentence,
 //! and concurrent edits would then land in the middle of the new words.
 
+mod lines;
+
 use std::ops::Range;
 
 use crdt_core::internal::sorted::SortedMap;
@@ -34,7 +36,10 @@ pub fn diff_text(old: &str, new: &str) -> Vec<(Range<usize>, String)> {
     }
     let (old, new): (Vec<char>, Vec<char>) = (old.chars().collect(), new.chars().collect());
     let edit = |hunk: Hunk| (hunk.new.start..hunk.new.start + hunk.old.len(), new[hunk.new].iter().collect());
-    changed_words(&old, &new).iter().flat_map(|words| changed_chars(&old, &new, words)).map(edit).collect()
+    let words = changed_words(&old, &new);
+    let mut changed: Vec<Hunk> = words.iter().flat_map(|words| changed_chars(&old, &new, words)).collect();
+    lines::align(&old, &new, &mut changed);
+    changed.into_iter().map(edit).collect()
 }
 
 /// Like [`diff_text`], but first keeps the lines that occur once in each text. A diff of words alone may keep the start

@@ -1,5 +1,6 @@
 //! The public methods that take a path and a whole value.
 
+mod copy;
 mod formatted;
 mod put;
 pub(super) mod restore;

@@ -6,6 +6,7 @@
 //! | `node.rs` | a value that is about to be written |
 //! | `hydrate.rs` | reads a `Deserialize` type from a value |
 //! | `retry.rs` | reads it again in another way, where serde hides what the type expects |
+//! | `probe.rs` | finds out which fields a `Deserialize` type has |
 //! | `json.rs` | the lossless JSON form of a value |
 //! | `error.rs` | the error of all these conversions |
 
@@ -17,6 +18,8 @@ pub(crate) mod hydrate;
 mod json;
 #[cfg(feature = "serde")]
 pub(crate) mod node;
+#[cfg(feature = "serde")]
+pub(crate) mod probe;
 #[cfg(feature = "serde")]
 pub(crate) mod retry;
 #[cfg(feature = "serde")]

@@ -91,6 +91,17 @@ impl<T: Container> FieldMut<'_, List<T>> {
     pub fn move_here(&mut self, index: usize, id: &Id<T>) -> Result<(), MoveError> {
         self.list().move_here(index, id.untyped())
     }
+
+    /// Moves the element at an index to the [trash](crate::Doc::trash). An undo, or `move_here` with the returned id,
+    /// brings it back with the edits that others have made meanwhile.
+    ///
+    /// # Errors
+    /// See [`MoveError`].
+    pub fn move_to_trash(&mut self, index: usize) -> Result<Id<T>, MoveError> {
+        let id = self.read().id_at(index).ok_or(MoveError::NotFound)?;
+        MapMut(self.place.here()).move_to_trash(id.untyped())?;
+        Ok(id)
+    }
 }
 
 impl<T: Container> FieldMut<'_, Map<T>> {
@@ -100,5 +111,16 @@ impl<T: Container> FieldMut<'_, Map<T>> {
     /// See [`MoveError`].
     pub fn move_here(&mut self, key: &str, id: &Id<T>) -> Result<(), MoveError> {
         MapMut(self.place.here()).move_here(key, id.untyped())
+    }
+
+    /// Moves the entry under a key to the [trash](crate::Doc::trash). An undo, or `move_here` with the returned id,
+    /// brings it back with the edits that others have made meanwhile.
+    ///
+    /// # Errors
+    /// See [`MoveError`].
+    pub fn move_to_trash(&mut self, key: &str) -> Result<Id<T>, MoveError> {
+        let id = self.read().id_at(key).ok_or(MoveError::NotFound)?;
+        MapMut(self.place.here()).move_to_trash(id.untyped())?;
+        Ok(id)
     }
 }

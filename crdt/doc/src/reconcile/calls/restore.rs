@@ -26,6 +26,12 @@ use crate::value::pointer::keys_of;
 #[derive(Clone, Debug)]
 pub struct Excerpt(Part, Arrangement);
 
+impl Excerpt {
+    pub(super) fn part(&self) -> &Part {
+        &self.0
+    }
+}
+
 impl Doc {
     /// Copies the value at a JSON pointer that leads through maps and lists. The empty pointer is the whole
     /// document. [`Excerpt`] has an example.

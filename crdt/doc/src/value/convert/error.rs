@@ -51,6 +51,9 @@ pub enum ValueErrorKind {
     /// The document is [damaged](crate::Doc::damage), for this reason. A write that is the first to use the malformed
     /// part may have been made.
     Damaged(DecodeError),
+    /// A pattern of the [`Shape`](crate::Shape) can select nothing in the type. The message names the pattern, and the
+    /// fields that exist.
+    UnfitPattern(String),
 }
 
 impl ValueError {
@@ -119,7 +122,7 @@ impl fmt::Display for ValueErrorKind {
                 write!(f, "the list element needs a value in its key field `{field}`")
             }
             Self::UnfitRule(reason) => write!(f, "the rule for this value cannot apply: {reason}"),
-            Self::Invalid(reason) => f.write_str(reason),
+            Self::Invalid(reason) | Self::UnfitPattern(reason) => f.write_str(reason),
             Self::Damaged(error) => crdt_core::ApplyError::Damaged(error.clone()).fmt(f),
         }
     }
