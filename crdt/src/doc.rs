@@ -41,7 +41,7 @@ pub use crdt_doc::{
     DeltaBuffer, Doc, Expand, ExtremeMut, FlagMut, HistoryError, ListMut, Loaded, LogMut, MapMut,
     MarkedRange, Move, MoveError, OpenTransaction, Origin, Past, Patch, PatchError, Rebase, RebasedChange,
     RebasedEdit, Ref, RichTextError, Rule, Scalar, Segment, SetMut, Spans, Subscription, TextMut, TextSpan,
-    TreeMut, TreePatch, TreeView, Tx, UndoManager, UndoOptions, Value, diff_text, is_derived_id,
+    Trashed, TreeMut, TreePatch, TreeView, Tx, UndoManager, UndoOptions, Value, diff_text, is_derived_id,
     patches_to_delta_utf16, schema,
 };
 #[cfg(feature = "serde")]

@@ -42,6 +42,7 @@ pub use api::doc::history::Past;
 pub use api::doc::storage::Loaded;
 pub use api::doc::transaction::OpenTransaction;
 pub use api::edit::moves::calls::MoveError;
+pub use api::edit::moves::trash::Trashed;
 pub use api::edit::{
     CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, TreeMut, Tx,
 };

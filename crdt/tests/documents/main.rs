@@ -49,6 +49,7 @@ mod text_lines;
 mod text_model;
 mod tombstones;
 mod transactions;
+mod trash;
 mod trees;
 mod undo_drafts;
 mod undo_records;

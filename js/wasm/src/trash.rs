@@ -55,10 +55,7 @@ impl RawDoc {
     pub fn adopt(&mut self, address: &str, rules: &[u8]) -> Result<()> {
         let shape = unpack_shape(rules)?.unwrap_or_default();
         let (map, path) = Place::for_edit(&self.read(), address, Target::Shown)?.in_enclosing_map();
-        self.write(&map, &|map| {
-            map.adopt(&path, &shape);
-            Ok(())
-        })
+        self.write(&map, &|map| map.adopt(&path, &shape))
     }
 
     pub fn trash(&self) -> JsValue {

@@ -9,6 +9,8 @@ mod gc;
 pub(crate) mod history;
 pub(crate) mod hosted_collection;
 pub(crate) mod lineage;
+#[cfg(feature = "serde")]
+mod new_records;
 mod read;
 pub(crate) mod storage;
 mod text;
@@ -79,6 +81,8 @@ pub struct Doc {
     collection: HostedCollection,
     undo_identity: Option<UndoIdentity>,
     authors: Authors,
+    #[cfg(feature = "serde")]
+    new_records: new_records::NewRecords,
 }
 
 impl Doc {
@@ -106,6 +110,8 @@ impl Doc {
             lineage: Lineage::default(),
             collection: HostedCollection::default(),
             authors: Authors::default(),
+            #[cfg(feature = "serde")]
+            new_records: new_records::NewRecords::default(),
         }
     }
 

@@ -318,7 +318,7 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         }),
         Inverse::Subtract { path, n, event } => {
             let mut counter = tx.place(&ids.path(&path));
-            if counter.state().pointer(&counter.path()).is_some() {
+            if counter.state().is_kept(&counter.path()) {
                 counter.revert_addition(n, event, ids);
             }
         }
@@ -473,7 +473,7 @@ fn write_marks(tx: &mut Tx<'_>, ids: &mut IdMap, edit: impl FnOnce(&mut Tx<'_>, 
 /// Edits the place at a path, unless an element or a key on the way is gone.
 fn with_place(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(Place<'_>)) {
     let place = tx.place(&ids.path(path));
-    if place.state().pointer(&place.path()).is_some() {
+    if place.state().is_kept(&place.path()) {
         edit(place);
     }
 }

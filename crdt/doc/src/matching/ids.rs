@@ -54,3 +54,20 @@ pub(crate) fn is_same(a: &Value, b: &Value) -> bool {
         .peekable();
     if plain.peek().is_none() { a == b } else { plain.all(|(key, value)| theirs.get(key) == Some(value)) }
 }
+
+/// The first of some fields in which a record has an id, and that id. Null and the empty string are no ids.
+#[cfg(feature = "serde")]
+pub(crate) fn record_id<'f, 'v>(
+    record: &'v Value,
+    fields: impl IntoIterator<Item = &'f str>,
+) -> Option<(&'f str, &'v Value)> {
+    let entries = record.as_map()?;
+    let mut ids = fields.into_iter().filter_map(|field| Some((field, entries.get(field)?)));
+    ids.find(|(_, id)| !matches!(id, Value::Scalar(Scalar::Null)) && id.as_str() != Some(""))
+}
+
+/// Whether a record under this key is a member of a collection: the key is an index, or the record's id.
+#[cfg(feature = "serde")]
+pub(crate) fn is_stored_by_id(key: &str, id: &Value) -> bool {
+    key.parse::<i64>().is_ok() || id.as_str() == Some(key)
+}

@@ -35,11 +35,48 @@ pub(crate) struct Found<'a> {
     /// For each new list that continues an old one, an index into `matchings`.
     lists: SortedMap<usize, usize>,
     matchings: Vec<(&'a [Value], Sources)>,
+    /// The outermost parts that reconciling would delete.
+    gone: Vec<Gone<'a>>,
+    /// The outermost parts that it would create, each with its keys and whether its parent is readable without it.
+    added: Vec<(Vec<String>, &'a Node, bool)>,
+    /// The numbers of the moves that lead to the trash.
+    deletions: Vec<usize>,
 }
+
+/// A part of the old value that the new one does not continue.
+pub(crate) struct Gone<'a> {
+    pub(crate) keys: Vec<String>,
+    pub(crate) value: &'a Value,
+    /// Whether its parent is readable without it.
+    pub(crate) is_loose: bool,
+    /// Whether it leaves its list or map. If not, it is replaced or emptied.
+    pub(crate) is_removed: bool,
+}
+
+/// Says whether the part at some keys may move. It gets the part, if that has an id.
+type IsMovable<'s> = &'s dyn Fn(&[String], Option<&Value>) -> bool;
 
 impl<'a> Found<'a> {
     pub(crate) fn sources(&self) -> &[Vec<String>] {
         &self.sources
+    }
+
+    pub(crate) fn take_gone(&mut self) -> Vec<Gone<'a>> {
+        std::mem::take(&mut self.gone)
+    }
+
+    pub(crate) fn added(&self) -> &[(Vec<String>, &'a Node, bool)] {
+        &self.added
+    }
+
+    pub(crate) fn deletions(&self) -> &[usize] {
+        &self.deletions
+    }
+
+    pub(crate) fn add_deletion(&mut self, gone: Gone<'a>) {
+        self.deletions.push(self.sources.len());
+        self.moves.insert(address(gone.value), self.sources.len());
+        self.sources.push(gone.keys);
     }
 
     pub(crate) fn move_from(&self, old: &Value) -> Option<usize> {
@@ -139,7 +176,7 @@ struct Likeness {
 
 pub(crate) struct Search<'a, 's> {
     /// Whether the part at some keys may move, given whether it has an id.
-    is_movable: &'s dyn Fn(&[String], bool) -> bool,
+    is_movable: IsMovable<'s>,
     identity: Identity<'a>,
     id_fields: Vec<&'s str>,
     found: Found<'a>,
@@ -157,7 +194,7 @@ impl<'a, 's> Search<'a, 's> {
         old: &'a Value,
         new: &'a Node,
         id_fields: Vec<&'s str>,
-        is_movable: &'s dyn Fn(&[String], bool) -> bool,
+        is_movable: IsMovable<'s>,
     ) -> Found<'a> {
         let mut search = Search {
             is_movable,
@@ -188,19 +225,21 @@ impl<'a, 's> Search<'a, 's> {
                         Some(node) => {
                             self.compare(old.entry(key, value, is_loose), new.entry(key, node, is_loose))
                         }
-                        None if absent.deletes(key) => self.add_gone(old.entry(key, value, is_loose)),
+                        None if absent.deletes(key) => {
+                            self.note_gone(old.entry(key, value, is_loose), !absent.empties(key, value))
+                        }
                         None => {}
                     }
                 }
                 for (key, node) in after.iter().filter(|(key, _)| !before.contains_key(*key)) {
-                    self.added.push(new.entry(key, node, is_loose));
+                    self.note_added(new.entry(key, node, is_loose));
                 }
             }
             (Value::List(before), Node::List(after, kind)) if is_same && !is_opaque(new.value) => {
                 let sources = elements::sources(before, after, kind);
                 for (index, node) in after.iter().enumerate() {
                     let Some(from) = sources[index] else {
-                        self.added.push(new.element(index, node, is_loose));
+                        self.note_added(new.element(index, node, is_loose));
                         continue;
                     };
                     if !node.matches(&before[from]) {
@@ -211,7 +250,7 @@ impl<'a, 's> Search<'a, 's> {
                     }
                 }
                 for from in elements::dropped(&sources, before.len()) {
-                    self.add_gone(old.element(from, &before[from], is_loose));
+                    self.note_gone(old.element(from, &before[from], is_loose), true);
                 }
                 if is_loose {
                     self.found.lists.insert(address(new.value), self.found.matchings.len());
@@ -220,21 +259,42 @@ impl<'a, 's> Search<'a, 's> {
             }
             (Value::List(_), Node::List(..)) if is_same => {}
             _ => {
-                self.add_gone(old);
-                self.added.push(new);
+                // An atomic value is plain data, whatever it looks like.
+                if is_opaque(new.value) {
+                    self.add_gone(old);
+                } else {
+                    self.note_gone(old, false);
+                }
+                self.note_added(new);
             }
         }
     }
 
+    fn note_gone(&mut self, part: Part<'a, Value>, is_removed: bool) {
+        self.found.gone.push(Gone {
+            keys: part.keys.clone(),
+            value: part.value,
+            is_loose: part.is_loose,
+            is_removed,
+        });
+        self.add_gone(part);
+    }
+
+    fn note_added(&mut self, part: Part<'a, Node>) {
+        self.found.added.push((part.keys.clone(), part.value, part.is_loose));
+        self.added.push(part);
+    }
+
     fn is_other_record(&self, old: &Part<'_, Value>, new: &Part<'_, Node>) -> bool {
-        let old_id =
-            self.id_of(old, old.value).filter(|_| old.is_loose && (self.is_movable)(&old.keys, true));
+        let old_id = self
+            .id_of(old, old.value)
+            .filter(|_| old.is_loose && (self.is_movable)(&old.keys, Some(old.value)));
         old_id.is_some() && old_id != self.id_of(new, &new.value.to_value())
     }
 
     fn id_of<T>(&self, part: &Part<'_, T>, record: &Value) -> Option<u64> {
         // A map with one record looks like an enum variant around that, so only a precise pattern selects variants.
-        let may_be_variant = !part.is_entry || (self.is_movable)(&part.keys, false);
+        let may_be_variant = !part.is_entry || (self.is_movable)(&part.keys, None);
         let entries = record.as_map()?;
         let mut fields =
             self.id_fields.iter().filter(|field| may_be_variant || entries.contains_key(**field));
@@ -245,7 +305,7 @@ impl<'a, 's> Search<'a, 's> {
     fn fingerprints<T>(&self, part: &Part<'_, T>, value: &Value) -> Vec<u64> {
         let id = self.id_of(part, value);
         let may_be_container = value.as_scalar().is_none() || value.as_str().is_some();
-        if !part.is_loose || !may_be_container || !(self.is_movable)(&part.keys, id.is_some()) {
+        if !part.is_loose || !may_be_container || !(self.is_movable)(&part.keys, id.map(|_| value)) {
             return Vec::new();
         }
         if let Some(id) = id {
@@ -350,7 +410,7 @@ impl<'a, 's> Search<'a, 's> {
 }
 
 /// Whether a value is stored as a whole or in another order, so that nothing can move into it.
-fn is_opaque(node: &Node) -> bool {
+pub(crate) fn is_opaque(node: &Node) -> bool {
     matches!(
         node,
         Node::List(_, ListKind::Unordered(_) | ListKind::Set | ListKind::Atomic)
@@ -358,6 +418,11 @@ fn is_opaque(node: &Node) -> bool {
     )
 }
 
-fn holds_loosely(node: &Node) -> bool {
+pub(crate) fn holds_loosely(node: &Node) -> bool {
     !matches!(node, Node::List(_, ListKind::Tuple) | Node::Map(_, _, MapKind::Variant))
+}
+
+/// Whether two records with one id are of one type.
+pub(crate) fn is_alike(old: &Value, new: &Node) -> bool {
+    Part::root(new).likeness_to(&Part::root(old)).is_some()
 }

@@ -235,12 +235,19 @@ impl<'s> Attempt<'s> {
             entries.extend(unknown.iter().map(|(key, value)| ((*key).clone(), Node::of_value(value))));
         }
         let mut intent = Intent { is_collection: matches!(absent, Absent::Delete), ..Intent::default() };
+        // Another device may turn the record into a variant that still has a field which this one drops.
+        let has_changed =
+            |tag: &String| before.get(tag).zip(after.get(tag)).is_some_and(|(old, new)| !old.equals(new));
+        let keeps_fields = matches!((kind, absent), (MapKind::Convertible { tag, .. }, Absent::Keep { .. }) if has_changed(tag));
         for (key, before) in before {
             let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
             let is_skipped = !after.contains_key(key) && absent.skips(key);
             self.skips |= is_skipped;
             let blank = is_skipped.then(|| self.skipped.in_place_of(before)).flatten();
             match (found, after.get(key).or(blank.as_ref())) {
+                (Some((name, stored)), None) if keeps_fields && !is_skipped => {
+                    entries.insert(name.clone(), Node::of_value(stored));
+                }
                 (Some((name, stored)), None) => {
                     self.removed.push(Taken { stored, read: before, key: Some(key) });
                     entries.remove(name);

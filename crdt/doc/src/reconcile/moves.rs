@@ -2,7 +2,10 @@
 
 pub(super) mod arrangement;
 pub(super) mod carried;
+pub(super) mod declared;
+mod records;
 pub(super) mod relocation;
+mod revival;
 
 use crate::api::edit::{Destination, MapMut, Place};
 use crate::state::path::ContainerType;

@@ -1,7 +1,9 @@
 //! [`Shape`]: says which parts of a value are texts, counters, flags or sets, and how list elements are matched.
 
+mod typos;
+
 use crate::matching::identity::Identity;
-use crate::matching::ids::ID_FIELDS;
+use crate::matching::ids::{ID_FIELDS, id_of};
 use crate::value::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::pointer::keys_of;
@@ -37,6 +39,9 @@ pub struct Shape {
     rules: Vec<Selection>,
     /// Whether all patterns are known to start at the written value.
     is_placed: bool,
+    is_declared: bool,
+    /// Whether `movable` has selected the records, although perhaps none below the part that this shape is for.
+    selects_records: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -67,12 +72,44 @@ enum Rule {
     Tag(String),
     Atomic,
     Movable,
+    Template,
+    Resettable,
 }
 
 impl Shape {
     /// A shape without rules: every string, number and boolean is a plain value.
     pub const fn new() -> Self {
-        Shape { rules: Vec::new(), is_placed: false }
+        Shape { rules: Vec::new(), is_placed: false, is_declared: false, selects_records: false }
+    }
+
+    /// Turns on moves and the [trash](crate::Doc::trash), and turns off the guessing of [templates](Self::template) and
+    /// [resets](Self::resettable). New apps should start each shape with it.
+    ///
+    /// Unless [`movable`](Self::movable) selects the records, they are the maps with an id that are in a list or under that
+    /// id as their key. An id must then name one record of its type in the whole document.
+    ///
+    /// The first write enables moves, and turns off the guessing for all writers of the document.
+    #[must_use]
+    pub fn declared(self) -> Self {
+        Shape { is_declared: true, ..self }
+    }
+
+    /// Whether the shape is [declared](Self::declared).
+    pub fn is_declared(&self) -> bool {
+        self.is_declared
+    }
+
+    /// Lets the texts and lists in these entries of a map count once if several devices start the entry with equal content.
+    #[must_use]
+    pub fn template(self, pattern: &str) -> Self {
+        self.rule(pattern, Rule::Template)
+    }
+
+    /// Like [`counter`](Self::counter), but writing zero [resets](crate::CounterMut::reset) the counter, so that two devices
+    /// which clear it subtract its number once.
+    #[must_use]
+    pub fn resettable(self, pattern: &str) -> Self {
+        self.rule(pattern, Rule::Resettable)
     }
 
     /// Stores these strings as texts, whose concurrent edits merge.
@@ -134,7 +171,8 @@ impl Shape {
     }
 
     /// Lets these records [move](crate::MapMut::move_value): one that disappears from such a place and appears in
-    /// another stays the same record, and keeps the concurrent edits of others. Without this rule it is deleted and copied.
+    /// another stays the same record, and keeps the concurrent edits of others. In a [declared](Self::declared)
+    /// shape, this rule limits moves and the trash to the records that it selects.
     ///
     /// A record is recognized by its id. One without an id is recognized by its content or its key, unless the pattern
     /// has `**`. Select only list elements, map entries and optional fields, because a merge may leave the place empty.
@@ -143,7 +181,7 @@ impl Shape {
     /// refuse the document.
     #[must_use]
     pub fn movable(self, pattern: &str) -> Self {
-        self.rule(pattern, Rule::Movable)
+        Shape { selects_records: true, ..self }.rule(pattern, Rule::Movable)
     }
 
     /// The rules for the part at a path, with patterns that start there. With it, one shape can describe a whole
@@ -159,11 +197,12 @@ impl Shape {
     /// ```
     #[must_use]
     pub fn at(&self, path: &str) -> Shape {
-        let (keys, mut rules) = (keys_of(path), Vec::new());
-        for selection in &self.rules {
-            rules.extend(selection.at(&keys));
-        }
-        Shape { rules, is_placed: true }
+        self.below(&keys_of(path))
+    }
+
+    pub(super) fn below(&self, keys: &[String]) -> Shape {
+        let rules = self.rules.iter().flat_map(|selection| selection.at(keys)).collect();
+        Shape { rules, is_placed: true, ..*self }
     }
 
     /// The error that writing `value` with this shape gives, under a key or as an element of a list.
@@ -194,7 +233,8 @@ impl Shape {
 
     /// Records the rules in the parts of a value that they select.
     pub(super) fn apply(&self, node: &mut Node) -> Result<(), ValueError> {
-        self.apply_at(node, &Vec::new)
+        self.apply_at(node, &Vec::new)?;
+        if self.is_declared { self.check_structs(node, &|| None) } else { Ok(()) }
     }
 
     /// Like [`apply`](Self::apply), for a value that may be a part of the one that the shape describes.
@@ -204,6 +244,9 @@ impl Shape {
             if !selects && !self.is_placed {
                 selection.apply_from_above(node, &path())?;
             }
+        }
+        if self.is_declared {
+            make_convertible(node);
         }
         Ok(())
     }
@@ -220,13 +263,31 @@ impl Shape {
 /// The rules about moves.
 impl Shape {
     pub(super) fn has_movables(&self) -> bool {
-        self.rules.iter().any(|selection| matches!(selection.rule, Rule::Movable))
+        self.is_declared || self.rules.iter().any(|selection| matches!(selection.rule, Rule::Movable))
+    }
+
+    /// Whether only the patterns say what a record is.
+    pub(super) fn has_movable_patterns(&self) -> bool {
+        self.selects_records || !self.is_declared
+    }
+
+    /// Whether a write has more to do than the writer does: the trash, or templates.
+    pub(super) fn declares_anything(&self) -> bool {
+        self.is_declared || self.rules.iter().any(|selection| matches!(selection.rule, Rule::Template))
+    }
+
+    pub(super) fn is_template(&self, keys: &[String]) -> bool {
+        self.rules
+            .iter()
+            .any(|selection| matches!(selection.rule, Rule::Template) && selection.selects_keys(keys))
     }
 
     /// This shape for a part of the value that it describes: a pattern that selects nothing there starts further up.
-    pub(super) fn with_movables_placed(&self, node: &mut Node, path: &[String]) -> Shape {
-        let mut placed = self.clone();
-        for selection in self.rules.iter().filter(|selection| matches!(selection.rule, Rule::Movable)) {
+    pub(super) fn with_places_resolved(&self, node: &mut Node, path: &[String]) -> Shape {
+        let mut placed = Shape { is_placed: true, ..self.clone() };
+        for selection in
+            self.rules.iter().filter(|selection| matches!(selection.rule, Rule::Movable | Rule::Template))
+        {
             if self.is_placed
                 || selection.apply_below(node, &selection.pattern, Holder::Map).is_ok_and(|any| any)
             {
@@ -242,9 +303,7 @@ impl Shape {
     /// Whether the part at some keys may move.
     pub(super) fn is_movable(&self, keys: &[String], has_id: bool) -> bool {
         for selection in self.rules.iter().filter(|selection| matches!(selection.rule, Rule::Movable)) {
-            let is_selected =
-                selection.at(keys).iter().any(|rest| rest.pattern.iter().all(|key| key == "**"));
-            if is_selected && (has_id || selection.is_strict) {
+            if selection.selects_keys(keys) && (has_id || selection.is_strict) {
                 return true;
             }
         }
@@ -285,6 +344,10 @@ impl Selection {
     fn at(&self, keys: &[String]) -> Vec<Selection> {
         let rests = keys.iter().fold(vec![&self.pattern[..]], |patterns, key| below(&patterns, key));
         rests.into_iter().map(|rest| Selection { pattern: rest.to_vec(), ..self.clone() }).collect()
+    }
+
+    fn selects_keys(&self, keys: &[String]) -> bool {
+        self.at(keys).iter().any(|rest| rest.pattern.iter().all(|key| key == "**"))
     }
 
     /// Applies the rule from the nearest value on `path` from which it selects something in `node`.
@@ -343,7 +406,11 @@ impl Selection {
             (Rule::Text, Node::Scalar(Scalar::Str(_), kind)) if *kind != ScalarKind::Digits => {
                 *kind = ScalarKind::Text
             }
-            (Rule::Counter, Node::Scalar(Scalar::Int(_), kind)) => *kind = ScalarKind::Counter,
+            (Rule::Resettable, Node::Scalar(Scalar::Int(0), kind)) => *kind = ScalarKind::Reset,
+            (Rule::Counter, Node::Scalar(_, ScalarKind::Reset)) => {}
+            (Rule::Counter | Rule::Resettable, Node::Scalar(Scalar::Int(_), kind)) => {
+                *kind = ScalarKind::Counter
+            }
             (Rule::Flag, Node::Scalar(Scalar::Bool(_), kind)) => *kind = ScalarKind::Flag,
             (Rule::Set, Node::List(items, kind)) if items.iter().all(|item| item.as_scalar().is_some()) => {
                 *kind = ListKind::Set;
@@ -368,7 +435,7 @@ impl Selection {
                 }
                 node.refuse_digits()?;
             }
-            (Rule::Movable, _) => {}
+            (Rule::Movable | Rule::Template, _) => {}
             (Rule::Atomic, _) => {
                 node.refuse_digits()?;
                 make_atomic(node);
@@ -405,7 +472,7 @@ impl Rule {
     /// Why the rule cannot apply to any part with this holder.
     fn obstacle(&self, holder: Holder) -> Option<&'static str> {
         match (self, holder) {
-            (Rule::Counter | Rule::Flag | Rule::Set, Holder::List | Holder::Set) => Some(
+            (Rule::Counter | Rule::Resettable | Rule::Flag | Rule::Set, Holder::List | Holder::Set) => Some(
                 "a list element cannot be a counter, a flag or a set; put it into a field of the element",
             ),
             (Rule::Text, Holder::Set) => Some("a member of a set cannot be a text"),
@@ -416,13 +483,13 @@ impl Rule {
     fn need(&self) -> &'static str {
         match self {
             Rule::Text => "a text needs a string",
-            Rule::Counter => "a counter needs an integer that fits into an i64",
+            Rule::Counter | Rule::Resettable => "a counter needs an integer that fits into an i64",
             Rule::Flag => "a flag needs a boolean",
             Rule::Set => "a set needs a list of plain values",
             Rule::Bytes => "bytes need a list of integers from 0 to 255",
             Rule::Key(_) => "a key needs a list",
             Rule::Tag(_) => "a tag needs a struct or a map that has this field",
-            Rule::Exact | Rule::Atomic | Rule::Movable => "it needs a struct or a map",
+            Rule::Exact | Rule::Atomic | Rule::Movable | Rule::Template => "it needs a struct or a map",
         }
     }
 }
@@ -442,6 +509,27 @@ fn make_atomic(node: &mut Node) {
         Node::Map(entries, absent, kind) => {
             (*absent, *kind) = (Absent::Delete, MapKind::Atomic);
             entries.values_mut().for_each(make_atomic);
+        }
+    }
+}
+
+/// Lets the tagged records with an id stay the same records when their variant changes, as from a line to a task.
+fn make_convertible(node: &mut Node) {
+    let id = id_of(node).map(|(field, _)| field);
+    match node {
+        Node::Scalar(..) => {}
+        Node::List(items, _) => {
+            for item in items {
+                make_convertible(item);
+            }
+        }
+        Node::Map(entries, _, kind) => {
+            if let (MapKind::Tagged(tag), Some(id)) = (&*kind, id) {
+                *kind = MapKind::Convertible { tag: tag.clone(), id };
+            }
+            for entry in entries.values_mut() {
+                make_convertible(entry);
+            }
         }
     }
 }

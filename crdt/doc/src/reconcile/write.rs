@@ -88,11 +88,16 @@ struct Write<'a> {
 impl Write<'_> {
     /// Enables moves if the shape asks for them, unless the write turns out to change nothing. All checks precede this.
     fn enable_moves(&self, place: &mut Place<'_>, old: &dyn Fn(&Place<'_>) -> Option<Value>) {
-        let is_needed = self.shape.has_movables() && !place.state().nodes().has_moves();
+        let must_declare = self.shape.is_declared() && !place.state().is_declared();
+        let is_needed = must_declare || self.shape.has_movables() && !place.state().nodes().has_moves();
         if is_needed
             && (self.mode != Mode::Reconcile || !old(place).is_some_and(|old| self.node.matches(&old)))
         {
-            place.enable_moves();
+            if must_declare {
+                place.declare();
+            } else {
+                place.enable_moves();
+            }
         }
     }
 

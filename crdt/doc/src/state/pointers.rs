@@ -146,11 +146,20 @@ impl State {
 
     /// A path as a JSON pointer; `None` if an element on the way is not in its list, or a key was deleted.
     pub(crate) fn pointer(&self, path: &Path) -> Option<String> {
+        self.pointer_from(path, false)
+    }
+
+    /// Whether a path has a [pointer](Self::pointer), or would have one if its record came back from the trash.
+    pub(crate) fn is_kept(&self, path: &Path) -> bool {
+        self.pointer_from(path, true).is_some()
+    }
+
+    fn pointer_from(&self, path: &Path, may_start_in_trash: bool) -> Option<String> {
         if self.deleted_on(path).is_some() {
             return None;
         }
         let (mut pointer, start) = match self.nodes.record_on(path) {
-            Some((record, depth)) => (self.pointer_of_guest(record)?, depth),
+            Some((record, depth)) => (self.pointer_of_guest(record, may_start_in_trash)?, depth),
             None => (String::new(), 0),
         };
         let mut above = Path::from(&path.keys()[..start]);
@@ -170,13 +179,16 @@ impl State {
     }
 
     /// The JSON pointer of a record that is away.
-    fn pointer_of_guest(&self, record: NodeIdx) -> Option<String> {
+    fn pointer_of_guest(&self, record: NodeIdx, may_start_in_trash: bool) -> Option<String> {
         // It has no place for the moment, but it exists and can be edited.
         if self.nodes.is_lifted(record) {
             return Some(String::new());
         }
         let Slot { parent, name } = self.nodes.shown_in(record)?;
-        let mut pointer = self.pointer(&self.nodes.path(parent))?;
+        if self.nodes.is_bin(parent) {
+            return may_start_in_trash.then(String::new);
+        }
+        let mut pointer = self.pointer_from(&self.nodes.path(parent), may_start_in_trash)?;
         match name {
             Name::Item(element) => point_at(&mut pointer, self.nodes.view(parent).index_of(element)?),
             key => point(&mut pointer, key.as_str()?),
@@ -224,7 +236,7 @@ impl State {
         if !self.nodes.is_away(node) || !self.is_in_view(&self.nodes.path(node)) {
             return None;
         }
-        *pointer = self.pointer_of_guest(node)?;
+        *pointer = self.pointer_of_guest(node, false)?;
         Some(())
     }
 

@@ -9,6 +9,8 @@ use crate::graph::derived::Family;
 use crate::merge::apply_in_transaction;
 use crate::merge::diff::Diff;
 use crate::state::State;
+use crate::state::nodes::moves::trash::family_of_declaration;
+use crate::state::path::Path;
 
 /// The events that `edit` makes in an empty document, under the id that they derive. They depend on the last events
 /// of `parents` and have the zero timestamp, so nothing in them depends on the replica that calls this.
@@ -26,6 +28,13 @@ pub(crate) fn derive_in(family: Family, state: &State, edit: &dyn Fn(&mut Tx<'_>
     // The id hashes the events themselves. A release that writes other events thus takes another id for them, and
     // cannot make replicas diverge.
     write(family.id(&write(family.id(&[])).to_bytes()))
+}
+
+/// The empty event that marks a document as declared.
+pub(crate) fn declaration() -> Delta {
+    derive(family_of_declaration(), &VersionVector::new(), &|tx| {
+        tx.place(&Path::default()).write_empty_event()
+    })
 }
 
 impl Doc {

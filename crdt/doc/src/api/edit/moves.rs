@@ -9,6 +9,7 @@
 pub(crate) mod calls;
 mod guests;
 mod lifting;
+pub(crate) mod trash;
 
 use std::iter::once;
 
@@ -241,6 +242,11 @@ impl Place<'_> {
             && let Some((earlier, origin)) = self.nodes().arrival_of(record)
         {
             (stamp, before) = (earlier, origin);
+        }
+        // A record that cannot stay where it was pasted falls back to where it was cut, and not into the trash.
+        if self.nodes().is_trashed(record) {
+            let (origin, _) = self.nodes().origin_of(record);
+            before = Some(origin).filter(|origin| *origin != self.nodes().home_of(record));
         }
         before.take_if(|before| Some(&*before) == ready.as_ref());
         self.at_node(record).release_slots(&[before.as_ref(), ready.as_ref()]);

@@ -52,7 +52,7 @@ pub(super) fn insert(
     ids: &mut IdMap,
 ) {
     let place = tx.place(path);
-    if place.state().pointer(&place.path()).is_none() {
+    if !place.state().is_kept(&place.path()) {
         return;
     }
     ids.note_container(place.state().next_event(1), &place.path());

@@ -15,9 +15,21 @@ pub(super) fn edit_record(tx: &mut Tx<'_>, home: &Path, edit: RecordEdit, ids: &
     let record = place.number();
     let is_shown = place.state().shows(&place.path());
     let is_lifted = place.state().nodes().is_lifted(record);
+    let is_kept = is_shown || place.state().is_in_trash(&place.path());
     match edit {
-        RecordEdit::Lift(site) if is_shown && site.holds(place.state(), record, ids) => {
+        RecordEdit::Lift(site) if is_kept && site.holds(place.state(), record, ids) => {
             place.lift();
+        }
+        RecordEdit::Discard(site) if is_kept && site.holds(place.state(), record, ids) => {
+            let mut is_shared = false;
+            place.state().for_each_event(&place.path(), &mut |event| is_shared |= ids.is_of_others(event));
+            if !is_shared {
+                place.trash();
+            }
+        }
+        RecordEdit::Put(site) if is_lifted && site.parent.is_bin() => place.put_in_trash(),
+        RecordEdit::Put(site) if is_lifted && returns_by_itself(&place, &site, ids) => {
+            place.take_back_deletions()
         }
         RecordEdit::Put(site) if is_lifted => {
             let mut parent = tx.place(&ids.path(&site.parent));
@@ -28,10 +40,24 @@ pub(super) fn edit_record(tx: &mut Tx<'_>, home: &Path, edit: RecordEdit, ids: &
                 parent.at_node(record).release();
             }
         }
-        RecordEdit::Restore(site, content) if !is_shown => restore(tx, (home, record), &site, content, ids),
+        RecordEdit::Restore(site, content) if !is_kept => restore(tx, (home, record), &site, content, ids),
         RecordEdit::Delete if is_shown => place.delete_record(),
         _ => {}
     }
+}
+
+/// Whether a record in the trash is in the right place once its deletion is taken back: at the site, or where others have
+/// moved it meanwhile. That is not so after the undo of a paste, which has left this replica's move behind.
+fn returns_by_itself(record: &Place<'_>, site: &Site, ids: &IdMap) -> bool {
+    let nodes = record.state().nodes();
+    if !nodes.is_trashed(record.number()) || ids.is_rebase() {
+        return false;
+    }
+    let (origin, event) = nodes.origin_of(record.number());
+    let is_home = origin == nodes.home_of(record.number());
+    let is_site = nodes.path(origin.parent) == site.parent && (is_home || origin.name == site.name);
+    (is_site || event.is_some_and(|event| ids.is_of_others(event)))
+        && nodes.is_usable(record.number(), &origin)
 }
 
 fn restore(

@@ -30,8 +30,9 @@ impl ConflictFinder<'_> {
         let nodes = self.state.nodes();
         let mut records = recorder.resolved_records(nodes);
         for written in recorder.written() {
-            if let Some(record) =
-                nodes.record_around(written).filter(|record| nodes.is_deleted_record(*record))
+            if let Some(record) = nodes
+                .record_around(written)
+                .filter(|record| nodes.is_deleted_record(*record) || nodes.trashed_around(*record).is_some())
                 && records.iter().all(|(other, _)| *other != record)
             {
                 records.push((record, false));
@@ -106,6 +107,17 @@ impl ConflictFinder<'_> {
             lost.append(&mut self.left_at(&home));
         }
         lost.retain(|(event, _)| !self.state.forgotten().contains(*event));
+
+        // The trash loses nothing, but those whose work has gone there unseen have to be told.
+        if let Some((deletion, _)) = nodes.trashed_around(record).and_then(|top| nodes.deletion_of(top)) {
+            let unseen = self.state.graph().unseen_by(deletion)?;
+            let is_deletion = |event: &Dot| {
+                moves.iter().any(|(other, _, placement)| other == event && placement.is_deletion())
+            };
+            lost.retain(|(event, _)| event.replica != deletion.replica && !is_deletion(event));
+            lost.retain(|(event, _)| unseen.iter().any(|span| span.includes(&(*event).into())));
+            return self.loss(&Path::default(), None, deletion, lost);
+        }
 
         let (_, liveness) = nodes.entry_of(record)?;
         let deletion = liveness.candidates().find(|(.., liveness)| **liveness == Liveness::Deleted);

@@ -30,6 +30,9 @@ pub(crate) enum RecordEdit {
     /// Brings the deleted record back, and writes its content.
     Restore(Site, Vec<Inverse>),
     Delete,
+    /// Moves a new record to the trash, unless others have moved it on or written into it.
+    #[cfg_attr(not(feature = "serde"), expect(dead_code, reason = "only whole values record it"))]
+    Discard(Site),
 }
 
 impl Site {
@@ -47,6 +50,9 @@ impl Site {
 
     /// Whether a record is in the list, or under the key, of this site.
     pub(crate) fn holds(&self, state: &State, record: NodeIdx, ids: &IdMap) -> bool {
+        if self.parent.is_bin() {
+            return state.nodes().is_trashed(record);
+        }
         let parent = state.nodes().number_at(&state.current_path(&ids.path(&self.parent)));
         let slot = state.nodes().shown_in(record);
         slot.is_some_and(|slot| Some(slot.parent) == parent && slot.name.as_str() == self.name.as_str())
@@ -66,6 +72,12 @@ impl RecordEdit {
     /// The inverse of having put a record where it is.
     pub(crate) fn lift(state: &State, record: NodeIdx) -> Option<Inverse> {
         Some(RecordEdit::Lift(Site::of(state, record)?).of(state.nodes().path(record)))
+    }
+
+    /// The inverse of creating a record with a declared shape.
+    #[cfg(feature = "serde")]
+    pub(crate) fn discard(state: &State, record: NodeIdx) -> Option<Inverse> {
+        Some(RecordEdit::Discard(Site::of(state, record)?).of(state.nodes().path(record)))
     }
 
     /// The inverse of deleting a record that has no guests.
@@ -107,6 +119,7 @@ impl Departures {
                         departures.insert(record);
                     }
                     (RecordEdit::Delete, record) => departures.extend(record),
+                    (RecordEdit::Put(site), _) if site.parent.is_bin() => {}
                     (RecordEdit::Put(site), record) if state.pointer(&current(&site.parent)).is_none() => {
                         homeless.extend(record);
                     }

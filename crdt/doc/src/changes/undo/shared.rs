@@ -7,7 +7,7 @@ use crdt_core::internal::sorted::SortedSet;
 
 use super::ids::IdMap;
 use super::inverse::{Existence, Inverse};
-use crate::changes::moves::inverse::Departures;
+use crate::changes::moves::inverse::{Departures, RecordEdit};
 use crate::state::State;
 use crate::state::authorship::is_foreign;
 use crate::state::path::{ContainerType, Key, Name, Path};
@@ -31,6 +31,7 @@ impl SharedRecords {
         if state.nodes().has_moves() {
             let departures = Departures::of(step, state, ids);
             shared.add_moved(step, &departures, direction, state, ids);
+            shared.add_discarded(step, state, ids);
             if direction == Direction::Redo {
                 departing = departures.events(state);
             }
@@ -104,6 +105,18 @@ impl SharedRecords {
                 self.0.insert((parent, name.without_generation()));
             }
         });
+    }
+
+    /// Adds the new records that go to the trash as they are, in place of being removed field by field.
+    fn add_discarded(&mut self, step: &[Inverse], state: &State, ids: &IdMap) {
+        for inverse in step {
+            if matches!(inverse, Inverse::Record { edit, .. } if matches!(**edit, RecordEdit::Discard(_)))
+                && let Some(home) = target(inverse, state, ids)
+                && let Some((parent, key)) = home.parent()
+            {
+                self.0.insert((parent.into(), key.name.without_generation()));
+            }
+        }
     }
 
     /// Drops the parts of an inverse that edit one of the records.

@@ -16,13 +16,20 @@ impl Finder<'_> {
     pub(super) fn records(&mut self) {
         let nodes = self.stale.nodes();
         let mut records = nodes.records();
-        records.retain(|record| nodes.entry_of(*record).is_some_and(|entry| !is_within(entry, self.knows())));
+        let has_news =
+            |record: NodeIdx| nodes.entry_of(record).is_some_and(|entry| !is_within(entry, self.knows()));
+        records.retain(|record| has_news(*record) || self.onto.is_in_trash(&nodes.path(*record)));
         // Outer records go first, and those in one list from left to right, so that each finds its neighbour.
         let index = |record| nodes.view(nodes.shown_in(record)?.parent).index_of(nodes.shown_item(record)?);
         records.lean_sort_by_key(|record| (nodes.shown_depth(*record), index(*record)));
         for record in records {
             let home = nodes.path(record);
-            if !nodes.is_deleted_record(record) {
+            if nodes.is_trashed(record) {
+                let value = self.onto.value_of(&home).filter(|_| self.onto.shows(&home));
+                if let Some((value, bin)) = value.zip(Site::of(self.stale, record)) {
+                    self.note(&home, RebasedChange::Dropped(value), RecordEdit::Put(bin).of(home.clone()));
+                }
+            } else if !nodes.is_deleted_record(record) {
                 self.edits.extend(self.unsent_move(record, home));
             } else if let Some(value) = self.onto.value_of(&home).filter(|_| self.onto.shows(&home)) {
                 self.note(&home, RebasedChange::Dropped(value), RecordEdit::Delete.of(home.clone()));
@@ -50,7 +57,7 @@ impl Finder<'_> {
     /// Whether the stale document has deleted a container that the target still has.
     pub(super) fn has_deleted(&self, home: &Path) -> bool {
         let mut is_removed = false;
-        if !self.stale.shows(home) {
+        if !self.stale.shows(home) && !self.stale.is_in_trash(home) {
             self.onto.for_each_event(home, &mut |event| is_removed |= self.stale.version().contains(event));
         }
         is_removed
@@ -61,7 +68,13 @@ impl Finder<'_> {
         let (placements, _) = stale.nodes().entry_of(record)?;
         let is_away =
             |state: &State| state.nodes().number_at(&home).is_some_and(|node| state.nodes().is_away(node));
-        if is_within(placements, self.knows()) || !is_away(stale) && !is_away(onto) {
+        // Restoring a record from the trash removes a move, and writes none.
+        let is_restored = onto
+            .nodes()
+            .number_at(&home)
+            .and_then(|node| onto.nodes().deletion_of(node))
+            .is_some_and(|(event, _)| stale.version().contains(event));
+        if is_within(placements, self.knows()) && !is_restored || !is_away(stale) && !is_away(onto) {
             return None;
         }
         let mut site = Site::of(stale, record)?;
@@ -84,7 +97,7 @@ impl Finder<'_> {
                 redo,
             });
         }
-        let has_place = has_destination && onto.shows(&home);
+        let has_place = has_destination && (onto.shows(&home) || onto.is_in_trash(&home));
         Some(RebasedEdit {
             pointer,
             what: RebasedChange::Moved(value),

@@ -4,13 +4,13 @@ use crdt_core::internal::sorted::SortedMap;
 
 use super::restore::Excerpt;
 use crate::api::doc::Doc;
-use crate::api::edit::{ListMut, MapMut};
+use crate::api::edit::{ListMut, MapMut, Place};
 use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD};
 use crate::reconcile::part::Part;
 use crate::reconcile::plan::Pair;
 use crate::reconcile::pointer::{APPEND, Route, Slot, Target, follow};
 use crate::reconcile::writer::{list, map};
-use crate::state::path::ContainerType;
+use crate::state::path::{ContainerType, Name, Path};
 use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::pointer::keys_of;
 use crate::value::{Scalar, Value};
@@ -81,11 +81,18 @@ fn insert(list: &mut ListMut<'_>, index: usize, copy: &Part) -> Result<(), Value
     if matches!(copy, Part::Map(_) | Part::List(_)) {
         list.0.delete_element_on_undo(index);
     }
+    if let Some(home) = list.element(index).and_then(|element| declared_record(&list.0, &Name::Item(element)))
+    {
+        list.0.at(&home).trash_on_undo();
+    }
     Ok(())
 }
 
 fn replace(map: &mut MapMut<'_>, key: &str, copy: &Part) -> Result<(), ValueError> {
     check_depth(map.0.depth() + 1 + copy.height(false))?;
+    if let Some(old) = declared_record(&map.0, &Name::from(key)) {
+        map.0.at(&old).trash();
+    }
     let is_new = map::shown_type(map, key).is_none();
     // Otherwise the texts and counters of two concurrent copies would add up.
     map.0.replace_key(key);
@@ -93,7 +100,17 @@ fn replace(map: &mut MapMut<'_>, key: &str, copy: &Part) -> Result<(), ValueErro
         map.0.delete_key_on_undo(key);
     }
     map::write_entry(map, key, Pair::Known(None, copy));
+    if let Some(home) = declared_record(&map.0, &Name::from(key)).filter(|_| is_new) {
+        map.0.at(&home).trash_on_undo();
+    }
     Ok(())
+}
+
+/// The home of the map that has a name in a map or list, if the document uses the trash.
+fn declared_record(parent: &Place<'_>, name: &Name) -> Option<Path> {
+    let state = parent.state();
+    let key = parent.view().shown(name).filter(|key| key.ty == ContainerType::Map && state.is_declared())?;
+    Some(state.stored_path(&parent.path(), key))
 }
 
 fn check_depth(depth: usize) -> Result<(), ValueErrorKind> {

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::api::edit::MapMut;
-use crate::reconcile::moves::relocation;
+use crate::reconcile::moves::{declared, relocation};
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::value::convert::ValueError;
@@ -80,7 +80,8 @@ impl MapMut<'_> {
     /// parts survive. An equal value writes nothing. The path is as for [`put_value`](Self::put_value).
     ///
     /// - A text, counter, flag, set or other container stays what it is if the new value fits it. Texts are
-    ///   diffed, and a counter gets the difference. Setting it to zero [resets](crate::CounterMut::reset) it.
+    ///   diffed, and a counter gets the difference. Setting it to zero [resets](crate::CounterMut::reset) it, in a
+    ///   [declared](Shape::declared) document only if it is [resettable](Shape::resettable).
     /// - List elements are matched by a field such as `id`, and otherwise by their content. As few as possible are
     ///   moved. A plain value or a renamed record that takes the place of an old element is an edit of that.
     /// - Missing map keys and list elements are [deleted](Self::delete), which wins over concurrent edits inside
@@ -141,6 +142,12 @@ fn write(
     let keys = keys_of(path);
     let shaped = node.and_then(|mut node| shape.apply_at(&mut node, &|| map.keys_to(path)).map(|()| node));
     let node = shaped.map_err(|error| error.under_all(&keys))?;
+    if shape.is_declared() && mode == Mode::Reconcile && keys.is_empty() && map.0.depth() == 0 {
+        shape.check_structs(&node, &|| map.find(path))?;
+    }
+    if shape.declares_anything() {
+        return declared::write(map, &keys, (map.find(path).as_ref(), node), shape, mode).map(drop);
+    }
     if mode == Mode::Reconcile && shape.has_movables() {
         return relocation::reconcile(map, &keys, (map.find(path).as_ref(), node), shape).map(drop);
     }

@@ -4,7 +4,9 @@ use serde::de::DeserializeOwned;
 
 use crate::api::edit::MapMut;
 use crate::api::read::aliases::hydrate_found;
+use crate::reconcile::moves::declared;
 use crate::reconcile::pointer::{Route, Slot, with_slot};
+use crate::reconcile::shape::Shape;
 use crate::reconcile::writer::map::shown_type;
 use crate::value::Value;
 use crate::value::convert::{ValueError, ValueErrorKind};
@@ -39,6 +41,32 @@ impl MapMut<'_> {
             }
             Ok(())
         })
+    }
+
+    /// Like [`delete_value`](Self::delete_value), but with a [declared](Shape::declared) shape, a value that is or holds a
+    /// record moves to the [trash](crate::Doc::trash).
+    ///
+    /// # Errors
+    /// There is no value at the path.
+    pub fn delete_value_with(&mut self, path: &str, shape: &Shape) -> Result<(), ValueError> {
+        self.0.state().check()?;
+        if shape.is_declared()
+            && !path.is_empty()
+            && let Some(value) = self.find(path)
+            && declared::delete(self, keys_of(path), &value, shape)?
+        {
+            return Ok(());
+        }
+        self.delete_value(path)
+    }
+
+    /// Treats a value that has just been created by hand as if it had been written with a declared shape.
+    #[doc(hidden)]
+    pub fn adopt(&mut self, path: &str, shape: &Shape) -> Result<(), ValueError> {
+        match self.find(path).filter(|_| shape.is_declared()) {
+            Some(value) => declared::adopt(self, keys_of(path), &value, shape),
+            None => Ok(()),
+        }
     }
 
     /// [Moves](crate::ListMut::move_to) the list element at a path to the index `to` of its list.

@@ -10,7 +10,7 @@ use crate::api::edit::MapMut;
 use crate::changes::undo::inverse::Inverses;
 use crate::reconcile::changes;
 use crate::reconcile::moves::carried::{Carried, Containers};
-use crate::reconcile::moves::relocation;
+use crate::reconcile::moves::{declared, relocation};
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::value::Value;
@@ -84,6 +84,9 @@ impl MapMut<'_> {
     ) -> Result<R, ValueError> {
         let mut stored = self.find(path);
         self.0.state().check()?;
+        if shape.is_declared() && path.is_empty() && self.0.depth() == 0 {
+            shape.check_view::<T>(&|| stored.clone())?;
+        }
         let (mut value, reads_alias): (T, _) =
             self.hydrate_found(stored.as_mut(), path).or_else(|error| {
                 let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
@@ -133,7 +136,12 @@ impl Update<'_> {
             earlier.into_iter().for_each(|earlier| _ = map.0.swap_inverses(earlier));
             result?;
         }
-        let moved = relocation::reconcile(map, &keys, (self.stored.as_ref(), node), self.shape)?;
+        let values = (self.stored.as_ref(), node);
+        let moved = if self.shape.declares_anything() {
+            declared::write(map, &keys, values, self.shape, Mode::Reconcile)?
+        } else {
+            relocation::reconcile(map, &keys, values, self.shape)?
+        };
         // A record that has really moved still has its containers.
         let has_moved = |keys: &[String]| (0..keys.len()).any(|len| moved.contains(&keys[..len]));
         carried.retain(|field| !has_moved(field.keys()));

@@ -104,6 +104,9 @@ impl Arrangement {
         let nodes = state.nodes();
         let placed = &self.containers[index];
         let record = nodes.number_at(&placed.home).filter(|node| nodes.is_record(*node))?;
+        if nodes.is_trashed(record) {
+            return Some(record);
+        }
         let now = nodes.shown_in(record)?;
         let top = &self.containers[0].home;
         let parent = &self.containers[placed.parent].home;

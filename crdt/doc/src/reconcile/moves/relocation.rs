@@ -7,8 +7,9 @@ use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
 
 use super::destination;
+use super::records::Records;
 use crate::api::edit::MapMut;
-use crate::matching::relocated::{Found, Search};
+use crate::matching::relocated::Found;
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::state::nodes::NodeIdx;
@@ -27,8 +28,7 @@ pub(crate) fn reconcile(
         write_node(map, keys, new, shape, Mode::Reconcile)?;
         return Ok(SortedSet::new());
     };
-    let placed = shape.with_movables_placed(&mut new, &[&map.keys_to(""), keys].concat());
-    let found = Search::run(old, &new, placed.id_fields(), &|keys, has_id| placed.is_movable(keys, has_id));
+    let found = Records::new(shape, &mut new, &[&map.keys_to(""), keys].concat()).search(old, &new);
     let mut records = Vec::new();
     for source in found.sources() {
         // Plain data does not tell a text from a string, or a list from a set.
@@ -41,12 +41,19 @@ pub(crate) fn reconcile(
     }
     new.check_depth(map.0.depth() + keys.len()).map_err(|error| error.under_all(keys))?;
 
+    if shape.is_declared() {
+        map.declare();
+    }
+
     // Inner records leave first, so that an undo puts the outer ones back first.
     let mut lifted: Vec<NodeIdx> = records.iter().flatten().copied().collect();
     lifted.lean_sort_by_key(|record| map.0.state().nodes().shown_depth(*record));
     for record in lifted.iter().rev() {
         map.0.at_node(*record).keep_parent();
         map.0.at_node(*record).lift();
+    }
+    for record in found.deletions().iter().filter_map(|number| records[*number]) {
+        map.0.at_node(record).put_in_trash();
     }
     let mut writer = Writer { found: &found, records, arrived: SortedSet::new() };
     let result = writer.write(map, &mut keys.to_vec(), &new, shape);

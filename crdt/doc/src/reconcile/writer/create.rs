@@ -39,10 +39,10 @@ pub(crate) fn instead_of(
     match old {
         // Serde writes `None` as null, which stands for an absent key.
         Some(Value::Scalar(Scalar::Null)) if merges_with_others(new) => {
-            create_shared(map, key, new, Within { is_struct: false, is_template: true });
+            create_shared(map, key, new, Within { is_struct: false, is_template: true, is_named: false });
         }
         Some(_) => replace(map, key, new),
-        None => create_shared(map, key, new, Within { is_struct: false, is_template }),
+        None => create_shared(map, key, new, Within { is_struct: false, is_template, is_named: false }),
     }
 }
 
@@ -60,6 +60,13 @@ struct Within {
     is_struct: bool,
     /// Whether other replicas may start with the same [content](template).
     is_template: bool,
+    /// Whether the shape says so.
+    is_named: bool,
+}
+
+/// Writes a value that the shape calls a template, under a key that shows nothing or null.
+pub(crate) fn named_template(map: &mut MapMut<'_>, key: &str, new: &Node) {
+    create_shared(map, key, new, Within { is_named: true, ..Within::default() });
 }
 
 /// Writes a value under a key that shows nothing, and at which other replicas may create a value too.
@@ -92,6 +99,7 @@ fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node, within: Within) {
                 let within = Within {
                     is_struct: within.is_struct || is_struct,
                     is_template: (within.is_template || has_templates) && !template::is_random(key),
+                    ..within
                 };
                 let mut inner = handle(&mut inner, absent.is_default(key, new));
                 match write_default(&mut inner, key, absent) {
@@ -100,7 +108,8 @@ fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node, within: Within) {
                 }
             }
         }
-        _ if within.is_template && template::write(map, key, new) => {}
+        _ if (within.is_named || within.is_template && template::may_guess(map, new))
+            && template::write(map, key, new) => {}
         _ => create(map, key, new),
     }
 }

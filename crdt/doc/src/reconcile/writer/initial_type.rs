@@ -15,7 +15,7 @@ use crate::value::convert::node::ScalarKind;
 pub(crate) fn container_type(kind: ScalarKind) -> Option<ContainerType> {
     match kind {
         ScalarKind::Text => Some(ContainerType::Text),
-        ScalarKind::Counter => Some(ContainerType::Counter),
+        ScalarKind::Counter | ScalarKind::Reset => Some(ContainerType::Counter),
         _ => None,
     }
 }

@@ -37,7 +37,9 @@ pub(super) fn continued_type(
             };
             match (noted.unwrap_or(*kind), old.and_then(Value::as_scalar), new) {
                 (ScalarKind::Text, Some(Scalar::Str(_)), Scalar::Str(_)) => Some(ContainerType::Text),
-                (ScalarKind::Counter, Some(Scalar::Int(_)), _) => Some(ContainerType::Counter),
+                (ScalarKind::Counter | ScalarKind::Reset, Some(Scalar::Int(_)), _) => {
+                    Some(ContainerType::Counter)
+                }
                 _ => Some(ty),
             }
         }
@@ -92,13 +94,15 @@ pub(super) fn shows_as_list(ty: ContainerType) -> bool {
 
 /// Whether concurrent writes of a plain value of this kind merge.
 pub(super) fn merges(kind: ScalarKind) -> bool {
-    matches!(kind, ScalarKind::Text | ScalarKind::Counter | ScalarKind::Flag)
+    matches!(kind, ScalarKind::Text | ScalarKind::Counter | ScalarKind::Reset | ScalarKind::Flag)
 }
 
 #[inline]
 pub(super) fn create_scalar(map: &mut MapMut<'_>, key: &str, new: &Scalar, kind: ScalarKind) {
     match (kind, new) {
-        (ScalarKind::Counter, Scalar::Int(n)) => map.create_leaf(key, ContainerType::Counter, &(*n).into()),
+        (ScalarKind::Counter | ScalarKind::Reset, Scalar::Int(n)) => {
+            map.create_leaf(key, ContainerType::Counter, &(*n).into())
+        }
         (ScalarKind::Flag, Scalar::Bool(true)) => map.flag(key).enable(),
         _ => map.put(key, new.clone()),
     }
@@ -137,7 +141,7 @@ fn update_scalar(
     let old_number = old.and_then(Value::as_i64).unwrap_or_default();
     match (ty, new) {
         (ContainerType::Counter, Scalar::Int(n)) => {
-            if *n == 0 {
+            if *n == 0 && (kind == ScalarKind::Reset || !map.0.state().is_declared()) {
                 // Two replicas that each subtracted the old number would end below zero.
                 map.counter(key).reset();
             } else {

@@ -43,6 +43,16 @@ pub(super) fn is_random(key: &str) -> bool {
         && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_')
 }
 
+/// Whether equal content may be taken for a template. A list of numbers holds amounts, and two equal ones both count.
+pub(super) fn may_guess(map: &MapMut<'_>, new: &Node) -> bool {
+    let is_number = |item: &&Scalar| matches!(item, Scalar::Int(_) | Scalar::Float(_));
+    // A row of zeros has no amounts yet.
+    let has_amounts = new
+        .as_scalars()
+        .is_some_and(|items| items.iter().all(is_number) && !items.iter().all(|item| item.is_blank()));
+    !has_amounts && !map.0.state().is_declared()
+}
+
 /// Writes a text or list under a key that shows nothing. Returns `false` if the caller has to write the value.
 pub(super) fn write(map: &mut MapMut<'_>, key: &str, new: &Node) -> bool {
     let ty = match new {

@@ -9,6 +9,7 @@ mod encoding;
 pub(super) mod guests;
 pub(super) mod links;
 mod routes;
+pub(crate) mod trash;
 
 use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Changes, Cx, DotStore};

@@ -27,6 +27,8 @@ pub(crate) enum ScalarKind {
     Digits,
     Text,
     Counter,
+    /// The zero of a counter that is [resettable](crate::Shape::resettable).
+    Reset,
     Flag,
 }
 
@@ -58,6 +60,8 @@ pub(crate) enum MapKind {
     Variant,
     /// If it has the same value in this field, which is the tag of an enum.
     Tagged(String),
+    /// If it has the same tag or the same id, so that a record can change its variant.
+    Convertible { tag: String, id: &'static str },
     /// Only if it is equal.
     Atomic,
 }
@@ -161,6 +165,22 @@ impl Node {
         }
     }
 
+    pub(crate) fn below(&self, keys: &[String]) -> Option<&Node> {
+        keys.iter().try_fold(self, |node, key| match node {
+            Node::Scalar(..) => None,
+            Node::List(items, _) => items.get(key.parse::<usize>().ok()?),
+            Node::Map(entries, ..) => entries.get(key),
+        })
+    }
+
+    pub(crate) fn below_mut(&mut self, keys: &[String]) -> Option<&mut Node> {
+        keys.iter().try_fold(self, |node, key| match node {
+            Node::Scalar(..) => None,
+            Node::List(items, _) => items.get_mut(key.parse::<usize>().ok()?),
+            Node::Map(entries, ..) => entries.get_mut(key),
+        })
+    }
+
     pub(crate) fn as_scalar(&self) -> Option<&Scalar> {
         if let Node::Scalar(scalar, _) = self { Some(scalar) } else { None }
     }
@@ -262,6 +282,12 @@ impl Node {
             (Node::Map(new, _, MapKind::Variant), Value::Map(old)) => !new.keys().eq(old.keys()),
             (Node::Map(new, _, MapKind::Tagged(tag)), Value::Map(old)) => {
                 new.get(tag).zip(old.get(tag)).is_none_or(|(new, old)| !new.matches(old))
+            }
+            (Node::Map(new, _, MapKind::Convertible { tag, id }), Value::Map(old)) => {
+                let differs = |field: &str| {
+                    new.get(field).zip(old.get(field)).is_none_or(|(new, old)| !new.matches(old))
+                };
+                differs(tag) && differs(id)
             }
             (Node::List(_, ListKind::Atomic) | Node::Map(_, _, MapKind::Atomic), _) => true,
             _ => false,

@@ -223,7 +223,8 @@ impl ListMut<'_> {
 
 impl Place<'_> {
     fn move_here(&mut self, container: &ContainerId, destination: Destination<'_>) -> Result<(), MoveError> {
-        let home = container.path(self.state()).ok_or(MoveError::NotFound)?;
+        let trashed = || Some(container.home().clone()).filter(|home| self.state().is_in_trash(home));
+        let home = container.path(self.state()).or_else(trashed).ok_or(MoveError::NotFound)?;
         let record = self.at(&home).number();
         self.check_move(record)?;
         if !self.shows_at(record, &destination) {

@@ -116,6 +116,16 @@ impl Nodes {
         is_destination.then_some((stamp, origin))
     }
 
+    /// Where a record in the trash was, and the move that had brought it there unless that is its home.
+    pub(crate) fn origin_of(&self, node: NodeIdx) -> (Slot, Option<Dot>) {
+        // Each move gives two choices: its destination, and the place that it has left.
+        let moves = self.record(node).map_or(&[][..], |record| &record.choices).chunks(2);
+        let choices = moves.filter(|choices| !self.is_bin(choices[0].slot.parent)).flatten();
+        let best =
+            choices.clone().find(|choice| self.is_usable(node, &choice.slot)).or(choices.clone().next());
+        best.map_or_else(|| (self.home_of(node), None), |choice| (choice.slot.clone(), Some(choice.rank.2)))
+    }
+
     /// The slots other than its home that a record may take.
     pub(crate) fn reserved_slots(&self, node: NodeIdx) -> Vec<Slot> {
         let home = self.home_of(node);

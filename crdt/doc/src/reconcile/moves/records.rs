@@ -1,0 +1,157 @@
+//! [`Records`]: which parts of a written value a shape calls records.
+
+use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD, is_stored_by_id, record_id};
+use crate::matching::relocated::{Found, Gone, Search, holds_loosely, is_opaque};
+use crate::reconcile::shape::Shape;
+use crate::value::Value;
+use crate::value::convert::node::Node;
+
+pub(super) struct Records {
+    /// The shape, with patterns that start at the value.
+    shape: Shape,
+    /// The key or index of the value itself.
+    own_key: String,
+}
+
+/// The parts that a write creates and that the writer alone would get wrong, each by its keys. Outer ones come first.
+#[derive(Default)]
+pub(super) struct Created {
+    pub(super) records: Vec<Vec<String>>,
+    pub(super) templates: Vec<Vec<String>>,
+}
+
+impl Records {
+    /// `path` leads from the root of the document to `node`.
+    pub(super) fn new(shape: &Shape, node: &mut Node, path: &[String]) -> Self {
+        Records {
+            shape: shape.with_places_resolved(node, path),
+            own_key: path.last().cloned().unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn shape(&self) -> &Shape {
+        &self.shape
+    }
+
+    /// The field that identifies a record throughout the document, and the id.
+    pub(super) fn id<'v>(&self, record: &'v Value) -> Option<(&str, &'v Value)> {
+        if self.shape.has_movable_patterns() {
+            return record_id(record, self.shape.id_fields());
+        }
+        // The key of a list, such as the article of an order line, may also occur in other lists.
+        record_id(record, ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD))
+    }
+
+    /// `record` is the part at these keys, if that has an id.
+    fn is_movable(&self, keys: &[String], record: Option<&Value>) -> bool {
+        if self.shape.has_movable_patterns() {
+            return self.shape.is_movable(keys, record.is_some());
+        }
+        let key = keys.last().unwrap_or(&self.own_key);
+        record.and_then(|record| self.id(record)).is_some_and(|(_, id)| is_stored_by_id(key, id))
+    }
+
+    pub(super) fn is_record(&self, keys: &[String], value: &Value) -> bool {
+        self.is_movable(keys, self.id(value).map(|_| value))
+    }
+
+    pub(super) fn has_record(&self, value: &Value) -> bool {
+        has_part(&[], value, &Found::default(), &|keys, part| self.is_record(keys, part))
+    }
+
+    /// The records that move, within the value or to the trash.
+    pub(super) fn search<'a>(&self, old: &'a Value, new: &'a Node) -> Found<'a> {
+        let mut found =
+            Search::run(old, new, self.shape.id_fields(), &|keys, record| self.is_movable(keys, record));
+        if self.shape.is_declared() {
+            for gone in found.take_gone() {
+                self.add_deletions(gone, &mut found);
+            }
+        }
+        found
+    }
+
+    /// A removed column goes to the trash as a whole, so that its cards get no move that could beat a concurrent drag.
+    pub(super) fn add_deletions<'a>(&self, gone: Gone<'a>, found: &mut Found<'a>) {
+        if found.move_from(gone.value).is_some() {
+            return;
+        }
+        let is_kept = |keys: &[String], part: &Value| {
+            self.is_record(keys, part) || !self.shape.has_movable_patterns() && part.as_map().is_some()
+        };
+        let is_whole = if gone.is_removed {
+            has_part(&gone.keys, gone.value, found, &is_kept)
+        } else {
+            self.is_record(&gone.keys, gone.value)
+        };
+        if is_whole && gone.is_loose {
+            return found.add_deletion(gone);
+        }
+        let is_removed = gone.value.as_list().is_some();
+        for (keys, value) in children(&gone.keys, gone.value) {
+            self.add_deletions(Gone { keys, value, is_loose: true, is_removed }, found);
+        }
+    }
+
+    pub(super) fn created(&self, old: Option<&Value>, new: &Node) -> Created {
+        let mut created = Created::default();
+        let Some(old) = old else {
+            self.add_created(&[], (new, &new.to_value()), true, &Found::default(), &mut created);
+            return created;
+        };
+        let found = self.search(old, new);
+        for (keys, node, is_loose) in found.added() {
+            self.add_created(keys, (node, &node.to_value()), *is_loose, &found, &mut created);
+        }
+        created
+    }
+
+    fn add_created(
+        &self,
+        keys: &[String],
+        (node, value): (&Node, &Value),
+        is_loose: bool,
+        found: &Found<'_>,
+        created: &mut Created,
+    ) {
+        if found.move_to(node).is_some() || is_opaque(node) {
+            return;
+        }
+        if self.shape.is_template(keys) {
+            return created.templates.push(keys.to_vec());
+        }
+        if is_loose && self.is_record(keys, value) {
+            created.records.push(keys.to_vec());
+        }
+        for (keys, value) in children(keys, value) {
+            if let Some(child) = node.below(&keys[keys.len() - 1..]) {
+                self.add_created(&keys, (child, value), holds_loosely(node), found, created);
+            }
+        }
+    }
+}
+
+/// Whether a value or a part of it is wanted. Those that move elsewhere do not count.
+fn has_part(
+    keys: &[String],
+    value: &Value,
+    found: &Found<'_>,
+    is_wanted: &dyn Fn(&[String], &Value) -> bool,
+) -> bool {
+    if found.move_from(value).is_some() {
+        return false;
+    }
+    is_wanted(keys, value)
+        || children(keys, value).iter().any(|(keys, child)| has_part(keys, child, found, is_wanted))
+}
+
+fn children<'v>(keys: &[String], value: &'v Value) -> Vec<(Vec<String>, &'v Value)> {
+    let below = |key: String| [keys, &[key]].concat();
+    match value {
+        Value::Scalar(_) => Vec::new(),
+        Value::List(items) => {
+            items.iter().enumerate().map(|(index, item)| (below(index.to_string()), item)).collect()
+        }
+        Value::Map(entries) => entries.iter().map(|(key, entry)| (below(key.clone()), entry)).collect(),
+    }
+}

@@ -1,0 +1,93 @@
+//! Reads the trash: the place to which deleted records move, so that they can come back with all later edits.
+//!
+//! A deletion is an ordinary move into a *bin*, the data of a node that a tree at the root does not have. Every release with
+//! moves takes such a slot, and none shows it. The earlier move stays in the register, behind the deletion:
+//!
+//! ```text
+//! dragged     [to "done" at 9:00]
+//! deleted     [to a bin at 9:05, to "done" at 9:00]
+//! restored    [to "done" at 9:00]
+//! ```
+//!
+//! Restoring takes the deletion back and is no new move, so it does not win over what others have done meanwhile.
+
+use crdt_core::{Dot, Hlc};
+
+use super::Placement;
+use crate::graph::derived::{Family, Purpose};
+use crate::state::State;
+use crate::state::nodes::{Location, NodeIdx, Nodes};
+use crate::state::path::{ContainerType, Key, Path};
+
+/// The key of that tree. Deleting it would bring all records back, so it is one that no app uses.
+const TRASH: &str = "\0trash";
+
+impl Path {
+    /// The bin that is named after an event.
+    pub(crate) fn bin(event: Dot) -> Path {
+        Path::from(Key::new(TRASH, ContainerType::Tree)).child(Key::item(event, ContainerType::Map))
+    }
+
+    /// Whether this is the path of a bin, or of its slot.
+    pub(crate) fn is_bin(&self) -> bool {
+        self.keys().first().is_some_and(is_trash)
+    }
+}
+
+fn is_trash(key: &Key) -> bool {
+    key.ty == ContainerType::Tree && key.name.as_str() == Some(TRASH)
+}
+
+impl Placement {
+    pub(crate) fn is_deletion(&self) -> bool {
+        self.to.0.is_bin()
+    }
+}
+
+impl Nodes {
+    pub(crate) fn is_bin(&self, node: NodeIdx) -> bool {
+        self.parent(node).is_some_and(|tree| is_trash(self.key(tree)))
+    }
+
+    /// Whether a record is itself in a bin, or has been lifted out of one.
+    pub(crate) fn is_trashed(&self, record: NodeIdx) -> bool {
+        matches!(self.resolved_location(record), Location::Slot(slot) if self.is_bin(slot.parent))
+    }
+
+    /// The records in the bins, in no particular order.
+    pub(crate) fn trashed_records(&self) -> Vec<NodeIdx> {
+        let mut records = self.records();
+        records.retain(|record| self.is_trashed(*record) && !self.is_lifted(*record));
+        records
+    }
+
+    /// The record in a bin that is this node or shows it.
+    pub(crate) fn trashed_around(&self, node: NodeIdx) -> Option<NodeIdx> {
+        self.shown_upwards(node).find(|above| self.is_trashed(*above))
+    }
+
+    /// The event and the time of the latest move of a record to the trash.
+    pub(crate) fn deletion_of(&self, record: NodeIdx) -> Option<(Dot, Hlc)> {
+        let (placements, _) = self.entry_of(record)?;
+        let (event, stamp, _) = placements.candidates().find(|(.., placement)| placement.is_deletion())?;
+        Some((event, stamp))
+    }
+}
+
+/// The family of the empty event that marks a document as declared.
+pub(crate) fn family_of_declaration() -> Family {
+    Family::new(Purpose::InitialType, b"declared")
+}
+
+impl State {
+    /// Whether an app has written to the document with a [declared](crate::Shape::declared) shape.
+    pub(crate) fn is_declared(&self) -> bool {
+        let family = Some(family_of_declaration());
+        Purpose::InitialType.ids_in(self.version()).any(|id| Family::of(id, Purpose::InitialType) == family)
+    }
+
+    /// Whether the container at a path is a record in the trash, or a part of one.
+    pub(crate) fn is_in_trash(&self, path: &Path) -> bool {
+        self.nodes.has_moves() && self.pointer(path).is_none() && self.is_kept(path)
+    }
+}
