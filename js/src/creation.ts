@@ -1,8 +1,9 @@
-// The option with which initial content creates its document on the daemon.
+// How initial content meets the daemon: it may create its document there, or give way to what is there.
 
 import { checkBoolean, checkOptions } from './check.js'
 import type { Engine } from './engine.js'
 import { MapHandle } from './handles/nested.js'
+import type { Unsubscribe } from './types.js'
 import { UndoManager } from './undo.js'
 
 export interface InitializeOptions {
@@ -36,4 +37,18 @@ export function initializeWith(engine: Engine, options: InitializeOptions, write
   // Even if nothing was missing, the content of an earlier call without the option may still wait for an edit.
   if (create) editInvisibly(engine)
   return hasWritten
+}
+
+/** The listeners of each document, by the address that has got initial content. */
+const withdrawers = new WeakMap<Engine, Map<string, Unsubscribe>>()
+
+/** If a sync shows that others had filled a key without the initial content, another call of `write` withdraws it there. */
+export function withdrawAfterSync(engine: Engine, address: string, write: () => void): void {
+  const listeners = withdrawers.get(engine) ?? new Map<string, Unsubscribe>()
+  withdrawers.set(engine, listeners)
+  listeners.get(address)?.()
+  const stop = engine.onChange(({ conflicts }) => {
+    if (conflicts.some(({ rule }) => rule === 'initialContent')) write()
+  })
+  listeners.set(address, stop)
 }

@@ -7,7 +7,7 @@ import {
   packShape,
   wrongType,
 } from './check.js'
-import { initializeWith, type InitializeOptions } from './creation.js'
+import { initializeWith, withdrawAfterSync, type InitializeOptions } from './creation.js'
 import { Engine } from './engine.js'
 import { Nested, RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
@@ -37,9 +37,6 @@ export interface TransactOptions {
   /** A label that listeners and undo managers see. */
   origin?: string
 }
-
-/** Stops the listener of a document's latest `initialize`. A field would fail in a frozen document or behind a proxy. */
-const stopWithdrawing = new WeakMap<Engine, Unsubscribe>()
 
 function originOf(options: TransactOptions): string {
   return checkString(checkOptions(options, ['origin']).origin ?? '', 'origin')
@@ -108,12 +105,7 @@ export class Doc extends MapHandle {
       return hasWritten
     }
     const hasWritten = initializeWith(this.engine, options, write)
-    // If a sync shows that others had filled a key without this content, another call withdraws it there.
-    stopWithdrawing.get(this.engine)?.()
-    const stop = this.engine.onChange(({ conflicts }) => {
-      if (conflicts.some(({ rule }) => rule === 'initialContent')) write()
-    })
-    stopWithdrawing.set(this.engine, stop)
+    withdrawAfterSync(this.engine, '', write)
     return hasWritten
   }
 

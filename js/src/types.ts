@@ -82,7 +82,14 @@ export interface Candidate {
 export interface Conflict {
   path: string
   rule:
-    'lastWriterWins' | 'cycle' | 'editWins' | 'removalWins' | 'otherType' | 'resetTwice' | 'initialContent'
+    | 'lastWriterWins'
+    | 'cycle'
+    | 'editWins'
+    | 'removalWins'
+    | 'otherType'
+    | 'resetTwice'
+    | 'initialContent'
+    | 'sameId'
   winner: Candidate
   losers: Candidate[]
   /** The range, if the conflict is between marks. */

@@ -51,10 +51,11 @@ use crdt_core::{Replicated, VersionVector};
 use serde_json::Value as Json;
 
 use crate::api::doc::Doc;
-use crate::api::doc::derived::derive;
+use crate::api::doc::derived::{derive, derive_in};
 use crate::api::edit::{MapMut, TextMut};
 use crate::api::read::spans::TextSpan;
 use crate::graph::derived::{Family, Purpose};
+use crate::state::initial::InitialContent;
 use crate::value::Value;
 use crate::value::pointer::keys_of;
 use edit::Edit;
@@ -89,6 +90,10 @@ impl Doc {
     /// can do so without having synced, and equal content appears once. It is not an edit of this replica, and cannot
     /// be undone.
     ///
+    /// If a sync shows that others have filled the text without this content, that is a conflict with
+    /// [`Rule::InitialContent`](crate::Rule::InitialContent). The next call on any replica withdraws the content unless
+    /// somebody has edited it, and then returns `true` too.
+    ///
     /// # Errors
     /// Those of [`set_blocks`](TextMut::set_blocks), and a text inside a list or tree.
     pub fn initialize_blocks(&mut self, pointer: &str, content: &Json) -> Result<bool, BlocksError> {
@@ -99,7 +104,7 @@ impl Doc {
         let keys = keys_of(pointer);
         let Some((key, maps)) = keys.split_last() else { return Err(BlocksError::NotInMap) };
         if self.text(pointer).is_some() || self.get(pointer).is_some_and(|value| value != "".into()) {
-            return Ok(false);
+            return self.withdraw_blocks(pointer);
         }
         let mut above = pointer.match_indices('/').map(|(end, _)| self.get(&pointer[..end])).skip(1);
         if above.any(|value| value.is_some_and(|value| !matches!(value, Value::Map(_)))) {
@@ -120,6 +125,22 @@ impl Doc {
         let is_new = !events.is_known_to(self.version());
         self.apply(&events).map_err(|_| BlocksError::Stale)?;
         Ok(is_new)
+    }
+
+    fn withdraw_blocks(&mut self, pointer: &str) -> Result<bool, BlocksError> {
+        let Some(path) = self.state().text_path(pointer) else { return Ok(false) };
+        let edits = InitialContent::of(self.state()).block_withdrawals(&path);
+        if edits.is_empty() {
+            return Ok(false);
+        }
+        let family = Family::new(Purpose::Withdrawal, &path.to_bytes());
+        let events = derive_in(family, self.state(), &|tx| {
+            for edit in &edits {
+                tx.withdraw(edit);
+            }
+        });
+        self.apply(&events).map_err(|_| BlocksError::Stale)?;
+        Ok(true)
     }
 }
 

@@ -32,6 +32,7 @@ pub(crate) mod generation;
 pub(crate) mod initial;
 pub(crate) mod leaf;
 pub(crate) mod list;
+mod listed;
 mod lookup;
 pub(crate) mod marks;
 mod names;

@@ -25,6 +25,8 @@ mod history_of_new_devices;
 mod incremental;
 mod indexed_files;
 mod initial_content;
+mod initial_records;
+mod initial_rich_text;
 mod intent;
 mod known_bugs;
 mod long_lived_board;

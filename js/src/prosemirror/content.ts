@@ -3,7 +3,7 @@
 import type { Node, Schema } from 'prosemirror-model'
 
 import { wrongType } from '../check.js'
-import { initializeWith, type InitializeOptions } from '../creation.js'
+import { initializeWith, withdrawAfterSync, type InitializeOptions } from '../creation.js'
 import { TextHandle } from '../handles/text.js'
 import { Decoder } from './codec.js'
 import { isFields } from './format.js'
@@ -85,7 +85,8 @@ export function setContent(text: TextHandle, schema: Schema, content: object): v
 
 /**
  * Gives a text that was never written its first content, and returns whether it did. Call it at every start: equal content
- * appears once, however many devices do so before they sync. The options are those of `Doc.initialize`.
+ * appears once, however many devices do so before they sync. Unless somebody has edited it, it gives way to content that
+ * was written without it. The options are those of `Doc.initialize`.
  */
 export function initializeContent(
   text: TextHandle,
@@ -95,6 +96,11 @@ export function initializeContent(
 ): boolean {
   return withMirror(text, schema, (mirror, decoder, empty) => {
     const edit = replacement(parse(content, empty), 0, decoder)
-    return initializeWith(text.engine, options, () => mirror.initialize(edit))
+    const hasWritten = initializeWith(text.engine, options, () => mirror.initialize(edit))
+    withdrawAfterSync(text.engine, text.address, () => {
+      // The text may have been deleted since.
+      if (text.length > 0) withMirror(text, schema, (later) => later.initialize(edit))
+    })
+    return hasWritten
   })
 }

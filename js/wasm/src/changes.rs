@@ -105,6 +105,7 @@ fn pack_conflict(conflict: &Conflict, doc: &Doc, out: &mut Packer) {
         Rule::OtherType => "otherType",
         Rule::ResetTwice => "resetTwice",
         Rule::InitialContent => "initialContent",
+        Rule::SameId => "sameId",
         _ => UNKNOWN,
     };
     let to_utf16 = |pos| doc.text(&conflict.path).map_or(pos, |text| text.char_to_utf16(pos));

@@ -79,6 +79,7 @@ shown! {
         Rule::OtherType => "other-type",
         Rule::ResetTwice => "reset-twice",
         Rule::InitialContent => "initial-content",
+Rule::SameId => "same-id",
     });
     [] Conflict: |conflict, out| fields!(
         out,

@@ -286,7 +286,12 @@ pub enum Rule {
     ResetTwice,
     /// A key holds its initial content in addition to content that was written without it. The next call of
     /// `Doc::initialize` withdraws the initial content, which resolves this. The winner is the present value.
+    /// For a rich text, that call is `Doc::initialize_blocks`.
     InitialContent,
+    /// In a declared document, replicas have concurrently created elements with one id, in one list or in lists with the
+    /// same keys. All are shown, and the values are their pointers in order. Deleting all but one resolves this. Only
+    /// [`Doc::conflicts`](crate::Doc::conflicts) lists it.
+    SameId,
 }
 
 impl Conflict {
@@ -320,6 +325,7 @@ impl fmt::Display for Conflict {
             Rule::OtherType => " (another type)",
             Rule::ResetTwice => " (reset twice)",
             Rule::InitialContent => " (initial content)",
+            Rule::SameId => " (same id)",
         })
     }
 }

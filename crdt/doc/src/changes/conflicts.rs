@@ -5,7 +5,7 @@
 //! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
 //! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/other_type.rs` covers values that
 //! another type hides, `conflicts/resets.rs` counters that were reset twice, and `conflicts/initial.rs` superseded
-//! initial content. `moves/conflicts.rs` covers moves to other lists and keys.
+//! initial content. `moves/conflicts.rs` covers moves to other lists and keys, and `conflicts/same_id.rs` doubled ids.
 //! `conflicts/contested.rs` finds those of one change.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
@@ -22,6 +22,7 @@ mod other_type;
 mod removed_parent;
 mod removers;
 mod resets;
+mod same_id;
 
 use std::ops::Range;
 
@@ -81,6 +82,7 @@ impl ConflictFinder<'_> {
         found.extend(self.record_conflicts());
         found.extend(self.type_conflicts());
         found.extend(self.initial_conflicts());
+        found.extend(self.same_id_conflicts());
         sort_by_path(&mut found);
         found
     }

@@ -4,6 +4,7 @@
 //! entries. Two versions of an app therefore share the parts in which they agree, and the version of a document tells
 //! which keys have ever been given initial content.
 
+mod records;
 mod twins;
 
 use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
@@ -13,7 +14,7 @@ use super::shape::Shape;
 use super::writer::initial_type::{container_type, has_plain_initial_value, type_note};
 use super::writer::{create, leaf};
 use crate::api::doc::Doc;
-use crate::api::doc::derived::{derive, derive_in};
+use crate::api::doc::derived::{declaration, derive, derive_in};
 use crate::api::edit::MapMut;
 use crate::graph::derived::Purpose;
 use crate::state::State;
@@ -23,6 +24,7 @@ use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::convert::node::{Entries, ListKind, Node};
 use crate::value::convert::serialize::to_node;
 use crate::value::convert::{ValueError, ValueErrorKind};
+use records::{Record, Records};
 
 /// The most parts of initial content. Each adds a writer to the document.
 const MAX_PARTS: usize = 10_000;
@@ -67,6 +69,9 @@ impl Doc {
     /// Like [`initialize`](Self::initialize), with a `shape` that names sets, and the containers inside lists. Any other
     /// text, counter or flag starts as a plain value, from which its first edit continues.
     ///
+    /// With a [declared](Shape::declared) shape, list elements with one id are one record in all versions of an app, and
+    /// a later version can add fields to it. Such records and their fields count towards the limit on keys.
+    ///
     /// # Errors
     /// Those of [`initialize`](Self::initialize) and [`reconcile_with`](MapMut::reconcile_with).
     pub fn initialize_with<T: Serialize + ?Sized>(
@@ -82,16 +87,21 @@ fn initialize(doc: &mut Doc, mut content: Node, shape: &Shape) -> Result<bool, V
     shape.apply(&mut content)?;
     content.check_depth(0)?;
     let Node::Map(entries, ..) = &content else { return Err(ValueErrorKind::NotAMap.into()) };
-    if count_parts(entries) > MAX_PARTS {
+    let records = if shape.is_declared() { Records::of(entries) } else { Records::default() };
+    if count_parts(entries) + records.parts() > MAX_PARTS {
         return Err(ValueErrorKind::TooManyKeys { limit: MAX_PARTS }.into());
     }
     let mut missing = Missing {
         state: doc.state(),
         known: InitialContent::of(doc.state()),
+        records,
         parts: Vec::new(),
         withdrawals: Vec::new(),
     };
-    missing.add(&Path::default(), entries);
+    if shape.is_declared() && !doc.is_declared() {
+        missing.parts.push(declaration());
+    }
+    missing.add(&Path::default(), "", entries);
     doc.state().check()?;
     let Missing { parts, withdrawals, .. } = missing;
     let refused =
@@ -123,12 +133,14 @@ fn divisible(node: &Node) -> Option<&Entries> {
 struct Missing<'a> {
     state: &'a State,
     known: InitialContent<'a>,
+    records: Records,
     parts: Vec<Delta>,
     withdrawals: Vec<Delta>,
 }
 
 impl Missing<'_> {
-    fn add(&mut self, map: &Path, entries: &Entries) {
+    /// `above` is the pointer of the map without its indexes.
+    fn add(&mut self, map: &Path, above: &str, entries: &Entries) {
         for (key, node) in entries {
             // All replicas have to write to the same generation, and a later one is the work of an edit.
             if Generation::greatest(self.state.children(map), key) != Generation::FIRST {
@@ -139,7 +151,13 @@ impl Missing<'_> {
             let shown = self.state.shown(map, &Name::from(key.as_str())).map(|shown| shown.ty);
             let is_new =
                 shown.is_none() && self.known.authors(map, key).is_empty() && !self.was_edited(map, key);
-            if is_new {
+            let keys = records::keys_below(above, key);
+            if let Some(records) = self.records.in_list(&keys, node) {
+                if is_new {
+                    self.parts.push(records::placements(map, key, &records));
+                }
+                self.add_records(&keys, &records, is_new);
+            } else if is_new {
                 self.parts
                     .push(derive(family, &VersionVector::new(), &|tx| write(tx, map.keys(), key, node)));
             }
@@ -152,7 +170,21 @@ impl Missing<'_> {
             }
             self.withdraw(map, key);
             if let Some(entries) = divisible(node).filter(|_| is_new || shown == Some(ContainerType::Map)) {
-                self.add(&inner, entries);
+                self.add(&inner, &keys, entries);
+            }
+        }
+    }
+
+    fn add_records(&mut self, keys: &str, records: &[Record<'_>], is_new_list: bool) {
+        for (home, fields) in records {
+            if self.state.initial_record_at(home).is_some() {
+                // One that has given way needs no new fields, and its lists have been dealt with as a part of it.
+                if self.state.shows(home) {
+                    self.add(home, keys, fields);
+                }
+            } else if is_new_list {
+                self.parts.push(records::existence(home));
+                self.add(home, keys, fields);
             }
         }
     }
@@ -171,7 +203,10 @@ impl Missing<'_> {
     /// Whether a key that shows nothing has had a text or list.
     fn was_edited(&self, map: &Path, key: &str) -> bool {
         let texts = [ContainerType::Text, ContainerType::List].map(|ty| map.child(Key::new(key, ty)));
-        texts.iter().any(|path| self.state.texts().get(path).is_some_and(|text| text.is_written()))
+        texts.iter().any(|path| {
+            self.state.texts().get(path).is_some_and(|text| text.is_written())
+                || !self.known.placers(path).is_empty()
+        })
     }
 }
 

@@ -5,7 +5,10 @@
 //! gives way is *superseded*, and withdrawing it keeps every edit. A text that someone has edited stays whole, because
 //! the edits make sense only with the characters around them.
 
+pub(crate) mod homes;
 mod list;
+pub(crate) mod records;
+mod rich_text;
 mod twins;
 
 use crdt_core::internal::sorted::SortedMap;
@@ -26,20 +29,21 @@ pub(crate) struct Withdrawal {
     pub(crate) event: Dot,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Edit {
     Retract,
     /// Takes an element out of its list. It keeps its content, because an offline device may be editing it.
     HideElement,
     /// Puts a hidden element back, because it has turned out to be in use.
     ShowElement,
+    /// The same for the initial record with this home.
+    ShowRecord(Path),
     /// Records that the edits of a hidden element have been copied to its [twin](twins).
     Acknowledge,
-    #[cfg(feature = "serde")]
     DeleteCharacter,
-    /// Moves the container that is shown at the path from the element to the same place in its twin, which this is.
+    /// Moves the container that is shown at the path to the map or list of a twin, which is shown here.
     #[cfg(feature = "serde")]
-    MoveToTwin(Dot),
+    MoveToTwin(Path),
 }
 
 /// The family of the events with a purpose under a key of the map at `map`.
@@ -58,9 +62,11 @@ pub(crate) struct InitialContent<'a> {
 impl<'a> InitialContent<'a> {
     pub(crate) fn of(state: &'a State) -> Self {
         let mut authors = SortedMap::<Family, Vec<ReplicaId>>::new();
-        for id in Purpose::Initial.ids_in(state.version()) {
-            if let Some(family) = Family::of(id, Purpose::Initial) {
-                authors.entry(family).or_default().push(id);
+        for purpose in [Purpose::Initial, Purpose::InitialBlocks] {
+            for id in purpose.ids_in(state.version()) {
+                if let Some(family) = Family::of(id, purpose) {
+                    authors.entry(family).or_default().push(id);
+                }
             }
         }
         InitialContent { state, authors }
@@ -84,11 +90,12 @@ impl<'a> InitialContent<'a> {
     /// The edits that withdraw the superseded content under a key.
     pub(crate) fn withdrawals(&self, map: &Path, key: &str) -> Vec<Withdrawal> {
         use ContainerType::{Counter, List, Map, Register, Set};
-        let (authors, mut found) = (self.authors(map, key), Vec::new());
-        let Some((_, rivals)) = authors.split_last() else { return found };
         if Generation::greatest(self.state.children(map), key) != Generation::FIRST {
-            return found;
+            return Vec::new();
         }
+        let authors = self.authors(map, key);
+        let mut found = self.record_withdrawals(map, key);
+        let Some((_, rivals)) = authors.split_last() else { return found };
         for child in self.state.keys_named(map, &Name::from(key)) {
             let (ty, path) = (child.ty, map.child(child));
             let superseded = match ty {
@@ -193,7 +200,11 @@ impl<'a> InitialContent<'a> {
             }
             _ => return,
         };
-        found.extend(events.into_iter().map(|event| Withdrawal { path: path.clone(), edit, event }));
+        found.extend(events.into_iter().map(|event| Withdrawal {
+            path: path.clone(),
+            edit: edit.clone(),
+            event,
+        }));
     }
 
     /// The conversions at a path that have copied nothing but the content of an author.

@@ -364,6 +364,9 @@ impl ListMut<'_> {
     }
 
     pub(crate) fn insert_container(&mut self, index: usize, kind: ContainerType) -> Dot {
+        if self.0.nodes().has_moves() {
+            self.0.pin_initial_records();
+        }
         if let Some(element) = self.0.insert_stored_apart(index, kind) {
             return element;
         }

@@ -4,10 +4,11 @@
 //! transaction may delete or reuse the old place, and lift other records, which lets it exchange two.
 //!
 //! `moves/calls.rs` has the public calls, `moves/lifting.rs` offers the two steps separately, and `moves/guests.rs`
-//! says how other edits treat the moved records.
+//! says how other edits treat the moved records. `moves/initial.rs` places the records of initial content.
 
 pub(crate) mod calls;
 mod guests;
+mod initial;
 mod lifting;
 pub(crate) mod trash;
 
@@ -21,6 +22,7 @@ use crate::changes::moves::inverse::RecordEdit;
 use crate::changes::recorder::settle_links;
 use crate::state::container::Container;
 use crate::state::generation::Generation;
+use crate::state::initial::homes::MOVED;
 use crate::state::nodes::moves::{Address, Entry, Liveness, Placement, Witness};
 use crate::state::nodes::{Location, NodeIdx, Nodes, Slot};
 use crate::state::path::{ContainerType, Key, Name};
@@ -248,6 +250,9 @@ impl Place<'_> {
             let (origin, _) = self.nodes().origin_of(record);
             before = Some(origin).filter(|origin| *origin != self.nodes().home_of(record));
         }
+        if self.nodes().is_initial_record(record) {
+            stamp = stamp.max(MOVED);
+        }
         before.take_if(|before| Some(&*before) == ready.as_ref());
         self.at_node(record).release_slots(&[before.as_ref(), ready.as_ref()]);
 
@@ -275,6 +280,7 @@ impl Place<'_> {
             record.detach();
         }
         self.at_node(record).release();
+        self.pin_initial_records();
     }
 
     /// Makes a key of this map unused again, if it has been nothing but this slot. Otherwise each name that a record

@@ -1,10 +1,10 @@
 //! Makes the edits that [withdraw superseded initial content](crate::state::initial).
 
-use crdt_core::Dot;
+use crdt_core::Hlc;
 
 use super::{Destination, ListMut, Place, Spot, Tx};
 use crate::state::initial::{Edit, Withdrawal};
-use crate::state::path::{Key, Name, Path};
+use crate::state::path::{Key, Path};
 
 impl Tx<'_> {
     pub(crate) fn withdraw(&mut self, Withdrawal { path, edit, event }: &Withdrawal) {
@@ -18,7 +18,10 @@ impl Tx<'_> {
                 }
             }
             Edit::HideElement => ListMut(place).delete_placeholder(*event),
-            Edit::MoveToTwin(staying) => move_to_twin(place, path, *event, *staying),
+            Edit::MoveToTwin(twin) => move_to_twin(place, path, twin),
+            Edit::ShowRecord(home) => {
+                place.place_initial_record(home, Spot::Again { slot: *event, left: None }, Hlc::ZERO);
+            }
             Edit::Acknowledge => place.write_empty_event(),
             Edit::ShowElement => {
                 ListMut(place).move_element(*event, Spot::Again { slot: *event, left: None });
@@ -27,15 +30,13 @@ impl Tx<'_> {
     }
 }
 
-fn move_to_twin(mut place: Place<'_>, shown_at: &Path, yielding: Dot, staying: Dot) {
+fn move_to_twin(mut place: Place<'_>, shown_at: &Path, twin: &Path) {
     let Some((above, key)) = shown_at.parent() else { return };
     let home = place.state().stored_path(&above.into(), key.clone());
     let record = place.at(&home).node;
     let mut parent = place.at(&Path::default());
-    for step in above {
-        let is_twin = step.item_name() == Some(yielding);
-        let name = if is_twin { Name::Item(staying) } else { step.name.without_generation() };
-        parent = parent.into_child(Key::new(name, step.ty));
+    for step in twin.keys() {
+        parent = parent.into_child(Key::new(step.name.without_generation(), step.ty));
     }
     if parent.check_move(record).is_ok() {
         parent.at_node(record).lift();

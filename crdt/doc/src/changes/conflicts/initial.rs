@@ -8,24 +8,42 @@ use crate::changes::change::{Candidate, Conflict, Rule};
 use crate::changes::recorder::Recorder;
 use crate::graph::derived::is_derived_id;
 use crate::state::initial::InitialContent;
+use crate::state::nodes::NodeIdx;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::Scalar;
 
 impl ConflictFinder<'_> {
     pub(super) fn initial_conflicts(&self) -> Vec<Conflict> {
-        let (initial, mut found) = (InitialContent::of(self.state), Vec::new());
-        let mut maps = Vec::from_iter((!initial.is_empty()).then(Path::default));
+        let initial = InitialContent::of(self.state);
+        if initial.is_empty() {
+            return Vec::new();
+        }
+        let mut found = SortedSet::new();
+        let mut maps = self.shown_initial_records();
+        maps.push(Path::default());
         while let Some(map) = maps.pop() {
             let mut keys = self.state.keys_below(&map);
             keys.dedup_by(|a, b| a.name == b.name);
             for key in keys.iter().filter_map(|key| key.name.as_str()) {
-                if !initial.authors(&map, key).is_empty() {
-                    found.extend(self.initial_conflict(&initial, &map, key));
+                let list = map.child(Key::new(key, ContainerType::List));
+                if !initial.authors(&map, key).is_empty() || !initial.placers(&list).is_empty() {
+                    found.insert((map.clone(), key.to_owned()));
                     maps.push(map.child(Key::new(key, ContainerType::Map)));
                 }
             }
         }
-        found
+        for text in self.state.marked_texts().filter(|text| !initial.block_authors(text).is_empty()) {
+            if let Some((map, Key { name: Name::Str(key), .. })) = text.parent() {
+                found.insert((map.into(), key.to_string()));
+            }
+        }
+        found.iter().filter_map(|(map, key)| self.initial_conflict(&initial, map, key)).collect()
+    }
+
+    fn shown_initial_records(&self) -> Vec<Path> {
+        let nodes = self.state.nodes();
+        let records = nodes.records().into_iter().filter(|record| nodes.is_initial_record(*record));
+        records.map(|record| nodes.path(record)).filter(|home| self.state.shows(home)).collect()
     }
 
     /// The conflicts of this kind that a merge created.
@@ -38,11 +56,34 @@ impl ConflictFinder<'_> {
         if initial.is_empty() {
             return Vec::new();
         }
+        let nodes = self.state.nodes();
         let mut keys = SortedSet::new();
         for node in recorder.changed() {
-            let path = &self.state.nodes().path(node);
+            let path = &nodes.path(node);
+            let authors = match path.parent().map(|(_, key)| key.ty) {
+                Some(ContainerType::Text) => initial.block_authors(path),
+                Some(ContainerType::List) => initial.placers(path),
+                _ => &[],
+            };
+            let is_rival = |span: Span| {
+                is_derived_id(span.replica)
+                    || initial.is_unaware(Dot::new(span.replica, span.after + 1), authors)
+            };
+            if let Some((map, Key { name: Name::Str(key), .. })) = path.parent()
+                && !authors.is_empty()
+                && new.iter_ranges().any(is_rival)
+            {
+                keys.insert((map.into(), key.clone()));
+            }
+            // An edit of a record that has given way may concern any list around it.
+            if self.is_in_hidden_record(node) {
+                return self.initial_conflicts();
+            }
+            // The first two keys of a path in an initial record lead to its home.
+            let is_in_record = nodes.upwards(node).any(|(above, _)| nodes.is_initial_record(above));
+            let start = if is_in_record { 2 } else { 0 };
             // Initial content is under the first key that is no map, or in an enum above it.
-            for (depth, key) in path.keys().iter().enumerate() {
+            for (depth, key) in path.keys().iter().enumerate().skip(start) {
                 let (Name::Str(name), map) = (&key.name, Path::from(&path.keys()[..depth])) else { break };
                 let authors = initial.authors(&map, name);
                 if authors.is_empty() {
@@ -76,8 +117,14 @@ impl ConflictFinder<'_> {
         keys.iter().filter_map(|(map, key)| self.initial_conflict(&initial, map, key)).collect()
     }
 
+    fn is_in_hidden_record(&self, node: NodeIdx) -> bool {
+        let nodes = self.state.nodes();
+        nodes.shown_upwards(node).any(|above| nodes.is_initial_record(above) && !nodes.is_away(above))
+    }
+
     fn initial_conflict(&self, initial: &InitialContent<'_>, map: &Path, key: &str) -> Option<Conflict> {
-        let withdrawals = initial.withdrawals(map, key);
+        let mut withdrawals = initial.withdrawals(map, key);
+        withdrawals.extend(initial.block_withdrawals(&map.child(Key::new(key, ContainerType::Text))));
         let shown = withdrawals.first()?;
         let path = self.state.shown_path(map, &Name::from(key))?;
         let value = as_scalar(self.state.entry_value(map, key)?);

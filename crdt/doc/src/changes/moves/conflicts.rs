@@ -5,6 +5,7 @@ use crdt_core::{Dot, Hlc};
 use crate::changes::change::{Candidate, Conflict, Rule};
 use crate::changes::conflicts::ConflictFinder;
 use crate::changes::recorder::Recorder;
+use crate::graph::derived::Purpose;
 use crate::state::nodes::NodeIdx;
 use crate::state::nodes::moves::{Address, Liveness, Placement};
 use crate::state::path::{ContainerType, Key, Path};
@@ -51,7 +52,8 @@ impl ConflictFinder<'_> {
         let nodes = self.state.nodes();
         let home = nodes.path(record);
         let (placements, _) = nodes.entry_of(record)?;
-        let moves: Vec<_> = placements.candidates().collect();
+        let mut moves: Vec<_> = placements.candidates().collect();
+        moves.retain(|(_, stamp, _)| !nodes.is_initial_placement(record, *stamp));
         let Some(path) = self.state.pointer(&home).filter(|_| self.state.shows(&home)) else {
             return self.deletion_conflict(record, &moves);
         };
@@ -107,6 +109,8 @@ impl ConflictFinder<'_> {
             lost.append(&mut self.left_at(&home));
         }
         lost.retain(|(event, _)| !self.state.forgotten().contains(*event));
+        // A later release may give a new field to an initial record that is deleted.
+        lost.retain(|(event, _)| Purpose::of(event.replica) != Some(Purpose::Initial));
 
         // The trash loses nothing, but those whose work has gone there unseen have to be told.
         if let Some((deletion, _)) = nodes.trashed_around(record).and_then(|top| nodes.deletion_of(top)) {

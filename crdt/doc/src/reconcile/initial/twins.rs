@@ -15,6 +15,7 @@ use crate::reconcile::writer::map::write_entry;
 use crate::state::State;
 use crate::state::container::Container;
 use crate::state::initial::{Edit, InitialContent, Withdrawal};
+use crate::state::nodes::NodeIdx;
 use crate::state::path::{ContainerType, Key, Name, Path};
 
 /// The copies that the list under a key lacks, and the withdrawals of what they supersede.
@@ -24,12 +25,19 @@ pub(super) fn copies(
     map: &Path,
     key: &str,
 ) -> (Vec<Delta>, Vec<Withdrawal>) {
-    let mut copier = Copier { state, known, copies: Vec::new(), superseded: Vec::new() };
+    let record_twins = &known.record_twins(map, key);
+    let mut copier = Copier { state, known, record_twins, copies: Vec::new(), superseded: Vec::new() };
     let list = map.child(Key::new(key, ContainerType::List));
     let record = |element| list.child(Key::item(element, ContainerType::Map));
     for twins in known.twins(map, key) {
-        copier.move_records(&record(twins.yielding), twins.yielding, twins.staying);
+        copier.move_records(&record(twins.yielding), &record(twins.staying), twins.yielding);
         copier.copy_map(&record(twins.yielding), &record(twins.staying));
+    }
+    for (record, twin) in record_twins {
+        let home = state.nodes().path(*record);
+        let Some(element) = twin.items().last() else { continue };
+        copier.move_records(&home, twin, element);
+        copier.copy_map(&home, twin);
     }
     (copier.copies, copier.superseded)
 }
@@ -37,13 +45,14 @@ pub(super) fn copies(
 struct Copier<'a> {
     state: &'a State,
     known: &'a InitialContent<'a>,
+    record_twins: &'a [(NodeIdx, Path)],
     copies: Vec<Delta>,
     superseded: Vec<Withdrawal>,
 }
 
 impl Copier<'_> {
     /// In a document with moves, the records of users move to the twin, so that they stay the same records.
-    fn move_records(&mut self, parent: &Path, yielding: Dot, staying: Dot) {
+    fn move_records(&mut self, parent: &Path, twin: &Path, event: Dot) {
         let keys = if parent.is_list() {
             let elements = self.state.elements(parent).into_iter();
             elements.filter_map(|element| self.state.shown(parent, &Name::Item(element))).collect()
@@ -53,11 +62,26 @@ impl Copier<'_> {
         for key in keys {
             let path = parent.child(key.clone());
             if self.is_moved(parent, &key.name) {
-                self.superseded.push(Withdrawal { path, edit: Edit::MoveToTwin(staying), event: yielding });
+                if let Some(route) = self.state.route(twin).filter(|_| !self.gives_way(parent, key)) {
+                    self.superseded.push(Withdrawal {
+                        path,
+                        edit: Edit::MoveToTwin(route.into_owned()),
+                        event,
+                    });
+                }
             } else if !parent.is_list() && matches!(key.ty, ContainerType::Map | ContainerType::List) {
-                self.move_records(&path, yielding, staying);
+                self.move_records(&path, &twin.child(key), event);
             }
         }
+    }
+
+    /// Whether a child is an initial record that has a twin of its own, or that nobody has edited.
+    fn gives_way(&self, parent: &Path, key: Key) -> bool {
+        let Some(record) = self.state.initial_record_at(&self.state.stored_path(parent, key)) else {
+            return false;
+        };
+        self.record_twins.iter().any(|(yielding, _)| *yielding == record)
+            || !self.known.has_edit(record, &|_| true)
     }
 
     fn is_moved(&self, parent: &Path, name: &Name) -> bool {

@@ -49,7 +49,16 @@ impl InitialContent<'_> {
             authors.iter().map(|author| (self.is_used(*author, authors, &apart), *author)).collect();
         ranked.lean_sort_unstable();
         let value = |element: Dot| (element.replica, self.state.element_value(list, element));
-        let settled = self.state.elements(list).into_iter().filter(|element| !open.contains(element));
+        // An initial record with a home of its own gives way to its twin here, and not the other way round.
+        let has_own_home = |element: &Dot| {
+            let path = self.state.shown_path(list, &Name::Item(*element));
+            path.is_some_and(|path| self.state.initial_record_at(&path).is_some())
+        };
+        let settled = self
+            .state
+            .elements(list)
+            .into_iter()
+            .filter(|element| !open.contains(element) && !has_own_home(element));
         let mut staying: Vec<(ReplicaId, Value)> = settled.chain(edited).map(value).collect();
         for (rank, (is_used, author)) in ranked.into_iter().rev().enumerate() {
             for element in open.iter().copied().filter(|element| element.replica == author) {
@@ -88,7 +97,7 @@ impl InitialContent<'_> {
         forms.any(|form| self.state.has_tombstone(list, form))
     }
 
-    fn inserted_elements(&self, list: &Path, author: ReplicaId) -> Vec<Dot> {
+    pub(super) fn inserted_elements(&self, list: &Path, author: ReplicaId) -> Vec<Dot> {
         let events = self.events_of(author);
         // The history of the list is decoded only if the author has inserted anything.
         let Some(order) = self.state.texts().get(list).filter(|order| order.touches(&[events])) else {

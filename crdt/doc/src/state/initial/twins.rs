@@ -80,11 +80,13 @@ impl InitialContent<'_> {
 
     /// Whether a hidden element has an edit that none of the `withdrawals` has dealt with.
     pub(super) fn has_new_edits(&self, list: &Path, element: Dot, withdrawals: Family) -> bool {
-        let is_seen = |event| {
-            let mut ids = self.members(withdrawals, Purpose::Withdrawal);
-            ids.any(|id| self.state.graph().saw(Dot::new(id, 1), event))
-        };
-        self.state.any_event_under(list, &Name::Item(element), &|event| !is_seen(event))
+        self.state
+            .any_event_under(list, &Name::Item(element), &|event| !self.is_dealt_with(event, withdrawals))
+    }
+
+    pub(super) fn is_dealt_with(&self, event: Dot, withdrawals: Family) -> bool {
+        let mut ids = self.members(withdrawals, Purpose::Withdrawal);
+        ids.any(|id| self.state.graph().saw(Dot::new(id, 1), event))
     }
 
     /// Whether garbage collection has dropped the order of the events, on which all decisions rest.

@@ -171,6 +171,11 @@ impl Nodes {
         self.links.as_ref().is_some_and(|links| links.reserved.at(parent, name).next().is_some())
     }
 
+    /// The records that may take a slot of a container, each with the name of that slot.
+    pub(crate) fn reservations_in(&self, parent: NodeIdx) -> impl Iterator<Item = (&Name, NodeIdx)> {
+        self.links.iter().flat_map(move |links| links.reserved.all_in(parent))
+    }
+
     /// The records that are stored under a name, and are away.
     pub(crate) fn away_from(&self, parent: NodeIdx, name: &Name) -> impl Iterator<Item = NodeIdx> {
         self.links.iter().flat_map(move |links| links.away.at(parent, name))
