@@ -39,10 +39,13 @@ fn board() -> Board {
 
 #[test]
 fn a_pattern_is_followed_through_the_type() {
-    for card in ["/cards/*", "/cards/3/children/*", "/by_id/7", "/pinned/1", "/cover/*/of", "/*/*", "/**"] {
+    for card in ["/cards/*", "/cards/3/children/*", "/by_id/7", "/pinned/1", "/cover/*/of", "/*/*"] {
         assert_eq!(text(&format!("{card}/notes")).check_type::<Board>(), Ok(()));
         assert!(text(&format!("{card}/ntoes")).check_type::<Board>().is_err(), "{card}");
     }
+    // In a board, any word could be a key of `by_id`.
+    assert_eq!(text("/**/notes").check_type::<Card>(), Ok(()));
+    assert!(text("/**/ntoes").check_type::<Card>().is_err());
     for pattern in ["/crads", "/cards/notes", "/cards/*/notes/*", "/pinned/2", "/cover/Blank/of"] {
         assert!(text(pattern).check_type::<Board>().is_err(), "{pattern}");
     }

@@ -17,7 +17,7 @@ use crate::value::convert::node::{Absent, Entries, ListKind, Node, ScalarKind};
 /// A write that adds more entries to one map is an import.
 const MAX_ADDED: usize = 32;
 
-/// The most writers that templates and defaults add to a document.
+/// The most writers that guessed templates and defaults add to a document.
 const MAX_WRITERS: usize = 2_000;
 
 /// The least length of a key that is taken for a random id.
@@ -50,7 +50,8 @@ pub(super) fn may_guess(map: &MapMut<'_>, new: &Node) -> bool {
     let has_amounts = new
         .as_scalars()
         .is_some_and(|items| items.iter().all(is_number) && !items.iter().all(|item| item.is_blank()));
-    !has_amounts && !map.0.state().is_declared()
+    let state = map.0.state();
+    !has_amounts && !state.is_declared() && Purpose::Default.ids_in(state.version()).count() < MAX_WRITERS
 }
 
 /// Writes a text or list under a key that shows nothing. Returns `false` if the caller has to write the value.
@@ -64,7 +65,7 @@ pub(super) fn write(map: &mut MapMut<'_>, key: &str, new: &Node) -> bool {
     let state = map.0.state();
     // Derived events cannot name their place among deleted characters.
     let was_written = state.texts().get(&path).is_some_and(Text::is_written);
-    if was_written || Purpose::Default.ids_in(state.version()).count() >= MAX_WRITERS {
+    if was_written {
         return false;
     }
     map.0.write_default(key, &|place| match new {
