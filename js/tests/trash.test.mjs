@@ -230,3 +230,20 @@ test('ordinary actions on three devices lose no typing and no vote', () => {
     }
   }
 })
+
+for (const [content, fields] of Object.entries({
+  filled: { events: ['made'], best: 3, outline: [{ depth: 0, data: { id: 'n' } }] },
+  empty: {},
+})) {
+  test(`a drag that writes its new list first keeps a record with ${content} logs, registers and trees`, () => {
+    const Task = s.object({ id: s.string(), events: s.log(s.string()), best: s.max(), outline: s.tree(s.object({ id: s.string() })) })
+    const doc = new Doc()
+    const board = doc.as(boardOf(Task))
+    const task = board.at('todo').push({ id: 'a', ...fields })
+    const tasks = board.get('todo')
+    board.put('done', tasks)
+    board.put('todo', [])
+    assert.equal(task.path, '/done/0')
+    assert.deepEqual(task.get('events'), tasks[0].events)
+  })
+}

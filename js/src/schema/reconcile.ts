@@ -14,6 +14,10 @@ import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
 import { declaredRules, idOf, isRecord, type Field } from './records.js'
 import type { Parts, Records } from './schema.js'
+import { TrashedRecords } from './trashed.js'
+
+/** A declared shape that takes nothing inside the value for a record, not even the rows of a tree. */
+const NO_RECORDS_INSIDE: Rules = [['movable', ''], ['declared'], ['placed']]
 
 /** Writes checked input to the map or list at an address. */
 export function reconcile(
@@ -24,7 +28,8 @@ export function reconcile(
   records?: Records,
 ): void {
   const { raw } = engine
-  const plan = new Plan(field, input, raw.get(address, Expected.Any), records)
+  const trashed = records === undefined ? undefined : new TrashedRecords(engine)
+  const plan = new Plan(field, input, raw.get(address, Expected.Any), records, trashed)
   engine.transact(() => {
     if (records !== undefined && !raw.isDeclared()) raw.declare(address)
     raw.reconcile(address, pack(plan.value as Value), pack(plan.rules))
@@ -33,7 +38,11 @@ export function reconcile(
       const parent = new MapHandle(engine, raw.addressAt(top + map))
       // A record that has come back from the trash has brought its own container, with the edits of others.
       const isBack = records !== undefined && isNew && parent.has(key)
-      if (!isBack) field.replace(parent, key, input)
+      if (isBack) continue
+      field.replace(parent, key, input)
+      // Rust must count this edit as part of the write, or a drag that removes the original next would not find its copy.
+      if (records !== undefined && parent.has(key))
+        raw.adopt(parent.address + segment(key), pack(NO_RECORDS_INSIDE))
     }
   })
 }
@@ -97,8 +106,16 @@ class Plan {
   readonly #records = new Map<Parts | undefined, Map<string, unknown>>()
   readonly #field: Field
   readonly #declared: Records | undefined
+  readonly #trashed: TrashedRecords | undefined
 
-  constructor(field: Field, input: unknown, stored: unknown, declared: Records | undefined) {
+  constructor(
+    field: Field,
+    input: unknown,
+    stored: unknown,
+    declared: Records | undefined,
+    trashed?: TrashedRecords,
+  ) {
+    this.#trashed = trashed
     this.#field = field
     this.#declared = declared
     const top = { pointer: '', pattern: '' }
@@ -158,8 +175,11 @@ class Plan {
       // The rule of a text, counter, flag or set would refuse a stored value of another type.
       return isUnchanged && (field.accepts(stored) || !this.#types.has(at.pattern)) ? stored : input
     }
-    if (!Array.isArray(input))
-      return this.#entries(parts, input as object, isPlainObject(stored) ? stored : undefined, at)
+    if (!Array.isArray(input)) {
+      const deleted = mayMove && stored === undefined ? this.#trashed?.find(idOf(input)) : undefined
+      const written = withoutUnwritten(field, input, deleted)
+      return this.#entries(parts, written as object, isPlainObject(stored) ? stored : undefined, at)
+    }
     const element = parts.at('0')
     if (element === undefined) return input
     const matches = matchElements(element, input, Array.isArray(stored) ? stored : [])
@@ -192,6 +212,21 @@ class Plan {
     }
     return entries
   }
+}
+
+/** Leaves out the defaults that the app has only read: `{ id: 1, owner: '' }` is `{ id: 1 }` if the deleted record has no owner. */
+function withoutUnwritten({ parts }: Field, input: unknown, deleted: unknown): unknown {
+  if (parts === undefined || !isPlainObject(input) || !isPlainObject(deleted)) return input
+  const entries = {}
+  const old = new Map<string, unknown>(Object.entries(deleted))
+  for (const [key, value] of Object.entries(input)) {
+    const field = parts.at(key)
+    if (field === undefined) continue
+    const isUnwritten = !parts.areAlike && !old.has(key)
+    if (isUnwritten && readsAs(field, undefined, value)) continue
+    setEntry(entries, key, withoutUnwritten(field, value, old.get(key)))
+  }
+  return entries
 }
 
 /** Whether the app gets this checked input when it reads a stored value and passes that back. */
