@@ -1,7 +1,8 @@
 import { checkIndex, checkInteger, checkOptions, checkString, wrongType } from './check.js'
 import type { Engine } from './engine.js'
+import { isEqual } from './equal.js'
 import { ListBase } from './handles/structure.js'
-import type { Value } from './types.js'
+import type { Unsubscribe, Value } from './types.js'
 
 /** A deleted record, or a deleted container around records. */
 export interface Trashed {
@@ -28,6 +29,18 @@ export class Trash {
   /** The records, latest first. */
   list(): Trashed[] {
     return this.engine.raw.trash() as Trashed[]
+  }
+
+  /** Calls the listener with the records whenever they have changed. That reads the trash after each edit, so subscribe only while you show it. */
+  subscribe(listener: (records: Trashed[]) => void): Unsubscribe {
+    if (typeof listener !== 'function') throw wrongType('listener', 'a function', listener)
+    let known = this.list()
+    return this.engine.onUpdate(() => {
+      const records = this.list()
+      if (isEqual(records, known)) return
+      known = records
+      listener(records)
+    })
   }
 
   /** Moves a record to its old place, and throws if that is gone. With a list, it moves it there, by default to the end. */

@@ -244,6 +244,19 @@ for (const [content, fields] of Object.entries({
     board.put('done', tasks)
     board.put('todo', [])
     assert.equal(task.path, '/done/0')
-    assert.deepEqual(task.get('events'), tasks[0].events)
+    assert.deepEqual(board.get('done'), tasks)
   })
 }
+
+test('a subscriber of the trash hears that another device has emptied it', () => {
+  const [here, there] = [new Doc(), new Doc()]
+  const cards = here.as(s.declared(s.object({ cards: s.list(s.object({ id: s.number() })) }))).at('cards')
+  const lengths = []
+  here.trash.subscribe((records) => lengths.push(records.length))
+  cards.push({ id: 1 })
+  cards.delete(0)
+  there.merge(here)
+  there.trash.empty()
+  here.merge(there)
+  assert.deepEqual(lengths, [1, 0])
+})

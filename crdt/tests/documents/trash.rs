@@ -97,7 +97,7 @@ fn the_trash_is_listed_and_restored_after_a_restart() {
     let [column, card] = a.trash().try_into().unwrap();
     assert_eq!(column.from.as_deref(), Some("/columns"));
     assert_eq!(card.deleted_at_ms, 2_000);
-    assert_eq!(a.transact(5_000, |tx| tx.restore_from_trash(&card.id)), Err(MoveError::NoDestination));
+    assert_eq!(a.transact(5_000, |tx| tx.restore_from_trash(&card.id)), Err(MoveError::NoOrigin));
     a.transact(6_000, |tx| tx.restore_from_trash(&column.id)).unwrap();
     a.transact(7_000, |tx| tx.restore_from_trash(&card.id)).unwrap();
     assert_eq!(a.get(NOTES), Some("Plan. Do.".into()));
@@ -143,6 +143,45 @@ fn a_paste_keeps_what_has_arrived_since_the_cut() {
     sync(&mut a, &mut b);
     set(&mut a, 4, "/columns/1/cards/-", json!({"id": 1, "notes": "Plan.", "votes": 1, "done": true}));
     assert_eq!(json!(a.get(DONE)), json!([{"id": 1, "notes": "Plan. Do.", "votes": 2, "done": true}]));
+}
+
+#[test]
+fn a_pasted_column_keeps_what_has_happened_to_its_cards_since_the_cut() {
+    let edits: [fn(&mut Doc); 2] =
+        [|doc| set(doc, 4, "/columns/1/cards/0/votes", json!(2)), |doc| delete(doc, 4, "/columns/1/cards/0")];
+    for edit in edits {
+        let [mut a, mut b] = devices(&board());
+        a.transact(2_000, |tx| tx.move_value(CARD, "/columns/1/cards/-")).unwrap();
+        let column = sync(&mut a, &mut b)["columns"][1].take();
+        delete(&mut a, 3, "/columns/1");
+        edit(&mut b);
+        a.merge(&b).unwrap();
+        set(&mut a, 5, "/columns/-", column);
+        assert_eq!(a.value(), b.value());
+    }
+}
+
+#[test]
+fn a_paste_finds_a_card_whose_cut_has_lost_against_a_drag() {
+    let [mut a, mut b] = devices(&board());
+    delete(&mut a, 2, CARD);
+    b.transact(3_000, |tx| tx.move_value(CARD, "/columns/1/cards/-")).unwrap();
+    sync(&mut a, &mut b);
+    set(&mut a, 4, "/columns/1/cards/-", card(1));
+    assert_eq!(json!(a.get(DONE)), json!([card(1)]));
+}
+
+#[test]
+fn cards_that_are_added_before_their_removal_keep_what_arrives_in_between() {
+    let [mut a, mut b] = devices(&board());
+    set(&mut a, 2, "/columns/1/cards/-", card(1));
+    set(&mut a, 3, "/columns/1/cards/-", card(2));
+    set(&mut b, 4, NOTES, json!("Plan. Do."));
+    a.merge(&b).unwrap();
+    delete(&mut a, 5, CARD);
+    delete(&mut a, 6, CARD);
+    assert_eq!(a.get(DONE), b.get(TODO));
+    assert_eq!(a.trash(), []);
 }
 
 #[test]

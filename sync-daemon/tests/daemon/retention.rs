@@ -268,8 +268,10 @@ fn emptied_trash_is_erased_without_a_second_period_and_other_recent_deletions_st
     assert_eq!(doc.erase_deleted_marks(&before, 4), 1);
 
     other.merge(&doc).unwrap();
-    assert_eq!(other.erase_deleted(&before), SECRET.len() as u64);
-    assert_eq!(doc.erase_emptied_records(), SECRET.len() as u64);
+    // A text that stays while it is empty starts with one deleted character.
+    let characters = SECRET.len() as u64 + 1;
+    assert_eq!(other.erase_deleted(&before), characters);
+    assert_eq!(doc.erase_emptied_records(), characters);
 }
 
 #[tokio::test]
@@ -280,6 +282,23 @@ async fn a_period_empties_the_trash() {
     let is_empty = async || hub.read(&note(), |doc| doc.trash().is_empty()).await.unwrap().unwrap();
     until("the emptying", is_empty).await;
     until("the erasure", async || !has_secret(&hub, &note()).await).await;
+}
+
+#[tokio::test]
+async fn a_period_empties_trash_that_was_compacted_while_it_was_recent() {
+    let dir = tempfile::tempdir().unwrap();
+    let hub = start(dir.path(), &[], &[("", SHORT)]).await;
+    for key in ["first", "second", "third"] {
+        let trash = move |doc: &mut Doc, now| {
+            doc.transact(now, |tx| tx.map(key).put("id", key));
+            let record = doc.container_id(key).unwrap();
+            doc.transact(now, |tx| tx.move_to_trash(&record)).unwrap();
+        };
+        hub.edit(&note(), trash).await.unwrap().into_value();
+        tokio::time::sleep(SHORT / 3).await;
+    }
+    until("the emptying", async || hub.read(&note(), |doc| doc.trash().is_empty()).await.unwrap().unwrap())
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

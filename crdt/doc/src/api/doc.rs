@@ -10,7 +10,7 @@ pub(crate) mod history;
 pub(crate) mod hosted_collection;
 pub(crate) mod lineage;
 #[cfg(feature = "serde")]
-mod new_records;
+pub(crate) mod new_records;
 mod read;
 pub(crate) mod storage;
 mod text;

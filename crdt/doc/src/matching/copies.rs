@@ -193,7 +193,8 @@ fn words_of(value: &Value) -> Vec<String> {
     words
 }
 
-#[cfg(all(test, feature = "json"))]
+#[cfg(test)]
+#[cfg(feature = "json")]
 mod tests {
     use serde_json::{Value as Json, json};
 

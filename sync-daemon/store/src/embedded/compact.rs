@@ -53,9 +53,9 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Whether the document was due for trimming, but is stored as one delta from which nothing was dropped.
+    /// Whether the document was due for trimming, but is stored as one delta that has nothing to drop or to remove by an edit.
     pub(super) fn is_needless(&self) -> bool {
-        self.trim.as_ref().is_some_and(|trim| trim.erased == 0)
+        self.trim.as_ref().is_some_and(|trim| trim.erased == 0 && !trim.has_dead_marks)
             && self.deltas == 1
             && self.bytes.len() == self.before
     }

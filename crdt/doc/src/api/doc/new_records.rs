@@ -1,37 +1,32 @@
-//! [`NewRecords`]: the records that the last write has created.
+//! [`NewRecords`]: the records that this replica has created last.
 //!
-//! A drag may assign its new list first. The card is then there twice until the next write removes the original, which has
-//! to find the copy.
+//! A drag may assign its new list first. The card is then there twice until a later write removes the original, which has
+//! to find the copy without reading the whole document.
 
-use crdt_core::{Dot, Hlc};
+use std::collections::VecDeque;
 
+use super::Doc;
 use crate::state::path::Path;
 
+/// It bounds the memory, and the number of records that one drag can add before it removes any.
+const MAX_REMEMBERED: usize = 1_000;
+
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NewRecords {
-    homes: Vec<Path>,
-    /// The time of their transaction, and the last event of their write.
-    written: Option<(Hlc, Dot)>,
-}
+pub(crate) struct NewRecords(VecDeque<Path>);
 
 impl NewRecords {
-    /// The homes, if they are from the transaction at this time or nothing has been written since.
-    pub(crate) fn take(&mut self, now: Hlc, last_event: Dot) -> Vec<Path> {
-        let homes = std::mem::take(&mut self.homes);
-        let is_recent = self.written.is_some_and(|(stamp, event)| stamp == now || event == last_event);
-        if is_recent { homes } else { Vec::new() }
+    pub(crate) fn add(&mut self, home: Path) {
+        self.0.truncate(MAX_REMEMBERED - 1);
+        self.0.push_front(home);
     }
 
-    pub(crate) fn is_from(&self, transaction: Hlc) -> bool {
-        self.written.is_some_and(|(stamp, _)| stamp == transaction)
-    }
-
-    pub(crate) fn set(&mut self, homes: Vec<Path>, now: Hlc, last_event: Dot) {
-        *self = NewRecords { homes, written: Some((now, last_event)) };
+    /// Their homes, latest first.
+    pub(crate) fn homes(&self) -> Vec<Path> {
+        self.0.iter().cloned().collect()
     }
 }
 
-impl super::Doc {
+impl Doc {
     pub(crate) fn new_records(&mut self) -> &mut NewRecords {
         &mut self.new_records
     }

@@ -8,12 +8,13 @@
 
 use std::mem::replace;
 
-use crdt_core::Dot;
+use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::SortedSet;
+use crdt_core::{Dot, Span};
 
 use super::records::Records;
 use super::relocation;
-use super::revival::{TrashIndex, deletion, keep_unseen, replace_copy};
+use super::revival::{TrashIndex, deletions, keep_unseen, replace_copy};
 use crate::api::edit::MapMut;
 use crate::matching::relocated::{Found, Gone};
 use crate::reconcile::pointer::{APPEND, Route, Slot, Target, follow};
@@ -149,8 +150,6 @@ struct Write {
     place: Keys,
     /// The last event before the write.
     start: Dot,
-    /// The homes of the records that the previous write has created.
-    earlier: Vec<Path>,
     /// The new records and stubs.
     created: Vec<Keys>,
     /// For each stub, the home of the record in the trash, and the value that it is to get.
@@ -158,12 +157,11 @@ struct Write {
 }
 
 impl Write {
-    fn begin(map: &mut MapMut<'_>, place: Keys, value: &mut Node, shape: &Shape) -> Self {
+    fn begin(map: &MapMut<'_>, place: Keys, value: &mut Node, shape: &Shape) -> Self {
         Write {
             records: Records::new(shape, value, &[&map.keys_to("")[..], &place].concat()),
             place,
             start: map.0.state().next_event(0),
-            earlier: map.0.take_new_records(),
             created: Vec::new(),
             returning: Vec::new(),
         }
@@ -190,7 +188,10 @@ impl Write {
     }
 
     fn set_aside(&mut self, state: &State, new: &mut Node, records: Vec<Keys>) {
-        let mut trash = TrashIndex::default();
+        if records.is_empty() {
+            return;
+        }
+        let mut trash = TrashIndex::new(state, state.nodes().records());
         for keys in records {
             // The records inside one that has been set aside are gone from the value.
             let Some(record) = new.below_mut(&keys) else { continue };
@@ -226,67 +227,73 @@ impl Write {
             homes.push(home);
         }
 
+        // A returning record may shift the indices of the other stubs.
+        let returning = std::mem::take(&mut self.returning);
+        let stubs: Vec<_> = returning.iter().map(|(inner, ..)| self.home(map, inner)).collect();
         let mut returned = Vec::new();
-        for (inner, original, mut value) in std::mem::take(&mut self.returning) {
-            let keys = self.keys_to(&inner);
-            keep_unseen(map.0.state(), &original, &mut value);
+        for ((inner, original, mut value), stub) in returning.into_iter().zip(stubs) {
+            let Some(stub) = stub else { continue };
+            let state = map.0.state();
+            keep_unseen(
+                state,
+                &original,
+                &mut value,
+                deletions(state, &original).into_iter().map(|(event, _)| event),
+            );
             // If the record cannot go there, the stub gets its value.
-            if let Some(stub) = self.home(map, &inner) {
-                replace_copy(&mut map.0, &stub, &original);
-            }
-            let stored = map.container_at(&keys).and_then(|home| map.0.state().value_of(&home));
+            let home = if replace_copy(&mut map.0, &stub, &original).is_some() { original } else { stub };
+            let mut record = MapMut(map.0.at(&home));
+            let stored = record.value();
             write(
-                map,
-                &keys,
-                (stored.as_ref(), value),
+                &mut record,
+                &[],
+                (Some(&stored), value),
                 &self.records.shape().below(&inner),
                 Mode::Reconcile,
             )?;
-            returned.push(keys);
+            returned.push(self.keys_to(&inner));
         }
 
         self.replace_earlier_copies(map)?;
-        // Writes in one transaction may add to several lists before one removes the originals.
-        let is_same_transaction = map.0.has_new_records_of_this_transaction();
-        let mut recent = if is_same_transaction { self.earlier } else { Vec::new() };
-        recent.append(&mut homes);
-        map.0.set_new_records(recent);
+        for home in homes {
+            map.0.new_records().add(home);
+        }
         Ok(returned)
     }
 
-    /// Puts each record that this write has deleted in place of the copy that the previous write has made of it.
+    /// Puts each record that this write has deleted in place of the copy that an earlier write has made of it.
     fn replace_earlier_copies(&self, map: &mut MapMut<'_>) -> Result<(), ValueError> {
-        let is_of_this_write =
-            |(event, _): (Dot, _)| event.replica == self.start.replica && event.seq > self.start.seq;
-        let nodes = map.0.state().nodes();
-        let has_deleted = || {
-            nodes
-                .trashed_records()
-                .into_iter()
-                .filter_map(|record| nodes.deletion_of(record))
-                .any(is_of_this_write)
-        };
-        if self.earlier.is_empty() || !has_deleted() {
+        let state = map.0.state();
+        let events = Span { replica: self.start.replica, after: self.start.seq, to: state.next_event(0).seq };
+        let mut trash = TrashIndex::new(state, state.nodes().moved_by(&DotRanges::of(events)));
+        if trash.is_empty() {
             return Ok(());
         }
-        let mut trash = TrashIndex::default();
-        for copy in &self.earlier {
+        let homes = map.0.new_records().homes();
+        for (age, copy) in homes.iter().enumerate() {
             let state = map.0.state();
             let Some(value) = state.value_of(copy).filter(|_| state.shows(copy)) else { continue };
             let mut new = Node::of_value(&value);
             let Some(original) = self.records.id(&value).and_then(|id| trash.take(state, id, &new)) else {
                 continue;
             };
-            if state.is_shared(copy, &[state.author()])
-                || !deletion(state, &original).is_some_and(is_of_this_write)
-            {
+            // Deleting the later of two records only takes a duplicate away.
+            if homes[..=age].contains(&original) || !is_plain_copy(state, copy) {
                 continue;
             }
-            keep_unseen(state, &original, &mut new);
+            let mut written = Vec::new();
+            state.for_each_event(copy, &mut |event| written.push(event));
+            keep_unseen(state, &original, &mut new, written.into_iter().min());
             if replace_copy(&mut map.0, copy, &original).is_some() {
                 write_node(&mut MapMut(map.0.at(&original)), &[], new, &Shape::new(), Mode::Reconcile)?;
             }
         }
         Ok(())
     }
+}
+
+/// Whether a record holds nothing that its plain value lacks: no edits of others, and no formatting.
+fn is_plain_copy(state: &State, home: &Path) -> bool {
+    !state.is_shared(home, &[state.author()])
+        && state.texts_within(home).all(|(text, _)| state.marks_of(&text).is_none())
 }

@@ -1,44 +1,56 @@
 //! Brings a record back from the trash when an app writes its id again, as in cut and paste.
 
-use crdt_core::Span;
+use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::SortedMap;
+use crdt_core::{Dot, Hlc, Span};
 
 use crate::api::edit::{Destination, ListMut, Place};
 use crate::matching::ids::{id_of, is_stored_by_id};
 use crate::matching::relocated::is_alike;
 use crate::state::State;
-use crate::state::nodes::View;
+use crate::state::nodes::{NodeIdx, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::Value;
 use crate::value::convert::node::{Absent, Node};
 
-/// The records in the trash, also inside other ones. Each id field is indexed when it is first asked for.
-#[derive(Default)]
-pub(super) struct TrashIndex(SortedMap<String, Homes>);
+/// Some deleted records, and those inside them.
+pub(super) struct TrashIndex {
+    records: Vec<NodeIdx>,
+    /// Each id field is indexed when it is first asked for.
+    by_field: SortedMap<String, Homes>,
+}
 
 /// The homes of records by their ids, as JSON.
 type Homes = SortedMap<String, Vec<Path>>;
 
 impl TrashIndex {
+    /// Takes those of some records that have been deleted. If a drag has beaten a cut, the paste still has to find the record.
+    pub(super) fn new(state: &State, mut records: Vec<NodeIdx>) -> Self {
+        let nodes = state.nodes();
+        records.retain(|record| nodes.reserved_slots(*record).iter().any(|slot| nodes.is_bin(slot.parent)));
+        records.retain(|record| !nodes.is_lifted(*record));
+        TrashIndex { records, by_field: SortedMap::new() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
     /// Takes the home of the latest deleted record that has this id and the type of `new`.
     pub(super) fn take(&mut self, state: &State, (field, id): (&str, &Value), new: &Node) -> Option<Path> {
         let nodes = state.nodes();
-        let by_id = self.0.entry(field.to_owned()).or_insert_with(|| {
+        let by_id = self.by_field.entry(field.to_owned()).or_insert_with(|| {
             let mut homes = Homes::new();
-            for record in nodes.trashed_records() {
-                add_records(state, &nodes.view(record), nodes.path(record), None, field, &mut homes);
+            for record in &self.records {
+                add_records(state, &nodes.view(*record), nodes.path(*record), None, field, &mut homes);
             }
             homes
         });
         let homes = by_id.get_mut(&id.to_string())?;
-        let fits = |home: &&Path| {
-            state.is_in_trash(home) && state.value_of(home).is_some_and(|old| is_alike(&old, new))
-        };
-        let found = homes
-            .iter()
-            .filter(fits)
-            .max_by_key(|home| deletion(state, home).map(|(event, at)| (at, event)))?
-            .clone();
+        let is_deleted = |home: &&Path| state.is_kept(home) && !deletions(state, home).is_empty();
+        let fits = |home: &&Path| state.value_of(home).is_some_and(|old| is_alike(&old, new));
+        let time = |home: &&Path| deletions(state, home).first().map(|(event, at)| (*at, *event));
+        let found = homes.iter().filter(is_deleted).filter(fits).max_by_key(time)?.clone();
         homes.retain(|home| *home != found);
         Some(found)
     }
@@ -67,18 +79,54 @@ fn add_records(
     }
 }
 
-/// The move that has brought a container to the trash, alone or inside another one.
-pub(super) fn deletion(state: &State, home: &Path) -> Option<(crdt_core::Dot, crdt_core::Hlc)> {
+/// The moves to the trash of a record, or of the one that has taken it there.
+pub(super) fn deletions(state: &State, home: &Path) -> Vec<(Dot, Hlc)> {
     let nodes = state.nodes();
-    let (record, _) = nodes.record_on(home)?;
-    nodes.deletion_of(nodes.trashed_around(record)?)
+    let around = nodes.record_on(home).and_then(|(record, _)| nodes.trashed_around(record));
+    around
+        .or_else(|| nodes.number_at(home))
+        .into_iter()
+        .flat_map(|record| nodes.deletions_of(record))
+        .collect()
 }
 
 /// Changes the value that is written over a record in the trash, so that it reverts nothing of which the app does not know.
-pub(super) fn keep_unseen(state: &State, home: &Path, new: &mut Node) {
+/// The app has read that value at one of the events `read_at`.
+pub(super) fn keep_unseen(
+    state: &State,
+    home: &Path,
+    new: &mut Node,
+    read_at: impl IntoIterator<Item = Dot>,
+) {
     keep_other_fields(new);
-    let late = deletion(state, home).and_then(|(event, _)| state.graph().unseen_by(event));
-    keep_late_edits(state, home, new, &late.unwrap_or_default());
+    keep_trees(state, home, new);
+    let late = read_at.into_iter().filter_map(|event| state.graph().unseen_by(event)).flatten().collect();
+    keep_late_edits(state, home, new, &late);
+}
+
+/// The copy of a tree has equal rows with new ids. Writing those would replace each node, and strand concurrent edits in it.
+fn keep_trees(state: &State, map: &Path, new: &mut Node) {
+    let Node::Map(entries, ..) = new else { return };
+    for (key, stored) in state.view_at(map).entries() {
+        let Some(field) = state.shown_path(map, &Name::from(key.as_str())) else { continue };
+        let Some(inner) = entries.get_mut(&key) else { continue };
+        if field.is_tree() && without_node_ids(inner.to_value()) == without_node_ids(stored.clone()) {
+            *inner = Node::of_value(&stored);
+        } else if stored.as_map().is_some() {
+            keep_trees(state, &field, inner);
+        }
+    }
+}
+
+fn without_node_ids(mut tree: Value) -> Value {
+    if let Value::List(rows) = &mut tree {
+        for row in rows {
+            if let Value::Map(fields) = row {
+                fields.remove("id");
+            }
+        }
+    }
+    tree
 }
 
 fn keep_other_fields(node: &mut Node) {
@@ -102,15 +150,11 @@ fn keep_other_fields(node: &mut Node) {
 }
 
 /// The app's value dates from the cut. Fields that `late` events have edited since then keep their stored values.
-fn keep_late_edits(state: &State, map: &Path, new: &mut Node, late: &[Span]) {
+fn keep_late_edits(state: &State, map: &Path, new: &mut Node, late: &DotRanges) {
     let Node::Map(entries, ..) = new else { return };
     for (key, stored) in state.view_at(map).entries() {
         let Some(field) = state.shown_path(map, &Name::from(key.as_str())) else { continue };
-        let mut is_edited = state.texts_within(&field).any(|(_, text)| text.touches(late));
-        state.for_each_dot_within(&field, &mut |event| {
-            is_edited |= late.iter().any(|span| span.includes(&event.into()))
-        });
-        if !is_edited {
+        if !is_edited(state, &field, late) && !has_lost_record(state, &field, late) {
             continue;
         }
         match entries.get_mut(&key) {
@@ -122,6 +166,25 @@ fn keep_late_edits(state: &State, map: &Path, new: &mut Node, late: &[Span]) {
     }
 }
 
+/// Whether some events have written to a container, or to a record that was moved into it.
+fn is_edited(state: &State, path: &Path, events: &DotRanges) -> bool {
+    let spans: Vec<Span> = events.iter_ranges().collect();
+    let mut is_written = state.texts_within(path).any(|(_, text)| text.touches(&spans));
+    state.for_each_dot_within(path, &mut |event| is_written |= events.contains(event));
+    let nodes = state.nodes();
+    let guests = nodes.number_at(path).map(|node| nodes.records_below(node).guests).unwrap_or_default();
+    is_written || guests.into_iter().any(|guest| is_edited(state, &nodes.path(guest), events))
+}
+
+/// Whether some events have moved a record out of a container, which leaves no trace there.
+fn has_lost_record(state: &State, path: &Path, events: &DotRanges) -> bool {
+    let nodes = state.nodes();
+    let container = nodes.number_at(path);
+    let slots = |record| nodes.reserved_slots(record).into_iter().chain([nodes.home_of(record)]);
+    let mut former = nodes.moved_by(events).into_iter().flat_map(slots);
+    former.any(|slot| nodes.shown_upwards(slot.parent).any(|above| Some(above) == container))
+}
+
 /// Moves `original` to the place of `copy`, and deletes that. Returns `None` if it cannot go there.
 pub(super) fn replace_copy(place: &mut Place<'_>, copy: &Path, original: &Path) -> Option<()> {
     let copy = place.at(copy).number();
@@ -129,12 +192,12 @@ pub(super) fn replace_copy(place: &mut Place<'_>, copy: &Path, original: &Path) 
     let slot = place.state().nodes().shown_in(copy)?;
     let mut parent = place.at_node(slot.parent);
     parent.check_move(record).ok()?;
-    let destination = match &slot.name {
-        Name::Item(element) => Destination::Index(parent.view().index_of(*element)?),
-        key => Destination::Key(key.as_str()?),
-    };
     parent.at_node(record).keep_parent();
     parent.at_node(record).lift();
+    let destination = match &slot.name {
+        Name::Item(element) => Destination::Index(parent.view().index_of(*element).unwrap_or(usize::MAX)),
+        key => Destination::Key(key.as_str().unwrap_or_default()),
+    };
     if let Destination::Index(index) = destination {
         ListMut(parent.here()).delete(index);
     }

@@ -25,6 +25,8 @@ pub enum MoveError {
     IntoItself,
     /// The document would be nested more than [`Doc::MAX_DEPTH`] levels deep.
     TooDeep,
+    /// A record in the trash cannot go back, because its list or map is deleted or its key is taken.
+    NoOrigin,
 }
 
 messages! { MoveError {
@@ -33,6 +35,7 @@ messages! { MoveError {
     Self::NoDestination => "the destination of the move is neither a key of a map nor an index of a list",
     Self::IntoItself => "a value cannot move into itself",
     Self::TooDeep => "the move would nest the document too deeply",
+    Self::NoOrigin => "the old place of the record is deleted or taken; restore that first, or name a destination",
 } }
 
 impl Doc {

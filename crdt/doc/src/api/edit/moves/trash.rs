@@ -11,6 +11,8 @@ use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 use super::calls::MoveError;
 use crate::api::doc::Doc;
 use crate::api::doc::derived::declaration;
+#[cfg(feature = "serde")]
+use crate::api::doc::new_records::NewRecords;
 use crate::api::edit::{Destination, MapMut, Place};
 use crate::api::read::container_id::ContainerId;
 use crate::changes::moves::inverse::RecordEdit;
@@ -110,11 +112,11 @@ impl MapMut<'_> {
         let record = self.trashed(container)?;
         let (origin, _) = self.0.nodes().origin_of(record);
         let mut parent = self.0.at_node(origin.parent);
-        parent.check_move(record)?;
+        parent.check_move(record).map_err(|_| MoveError::NoOrigin)?;
         let key = origin.name.as_str();
         let occupant = key.and_then(|key| parent.view().entry_value(key));
         if !matches!(occupant, None | Some(Value::Scalar(Scalar::Null))) {
-            return Err(MoveError::NoDestination);
+            return Err(MoveError::NoOrigin);
         }
         parent.at_node(record).lift();
         if parent.nodes().is_usable(record, &origin) {
@@ -236,17 +238,7 @@ impl Place<'_> {
 
 #[cfg(feature = "serde")]
 impl Place<'_> {
-    pub(crate) fn take_new_records(&mut self) -> Vec<Path> {
-        let last_event = self.state().next_event(0);
-        self.doc.new_records().take(self.stamp, last_event)
-    }
-
-    pub(crate) fn has_new_records_of_this_transaction(&mut self) -> bool {
-        self.doc.new_records().is_from(self.stamp)
-    }
-
-    pub(crate) fn set_new_records(&mut self, homes: Vec<Path>) {
-        let last_event = self.state().next_event(0);
-        self.doc.new_records().set(homes, self.stamp, last_event);
+    pub(crate) fn new_records(&mut self) -> &mut NewRecords {
+        self.doc.new_records()
     }
 }

@@ -68,9 +68,20 @@ impl Nodes {
 
     /// The event and the time of the latest move of a record to the trash.
     pub(crate) fn deletion_of(&self, record: NodeIdx) -> Option<(Dot, Hlc)> {
-        let (placements, _) = self.entry_of(record)?;
-        let (event, stamp, _) = placements.candidates().find(|(.., placement)| placement.is_deletion())?;
-        Some((event, stamp))
+        self.deletions_of(record).next()
+    }
+
+    /// The same for all concurrent ones, latest first. A record that is shown has those that lost against a move.
+    pub(crate) fn deletions_of(&self, record: NodeIdx) -> impl Iterator<Item = (Dot, Hlc)> {
+        let moves = self.entry_of(record).into_iter().flat_map(|(placements, _)| placements.candidates());
+        moves.filter(|(.., placement)| placement.is_deletion()).map(|(event, stamp, _)| (event, stamp))
+    }
+
+    /// The records that some events have moved.
+    #[cfg(feature = "serde")]
+    pub(crate) fn moved_by(&self, events: &crdt_core::context::DotRanges) -> Vec<NodeIdx> {
+        let homes = self.moves().map(|moves| moves.written_by(events)).unwrap_or_default();
+        homes.into_iter().filter_map(|home| self.number_at(&home.0)).collect()
     }
 }
 

@@ -58,7 +58,7 @@ fn edit_card(card: &mut Json, dice: &mut Dice) {
         0 | 1 => card["notes"] = json!(dice.pick(&NOTES)),
         2 => card["votes"] = json!(dice.below(4)),
         3 => card["tags"] = json!(["red", "urgent"][..dice.below(3)]),
-        4 => card["minutes"] = json!([30, 15, 30][dice.below(4)..]),
+        4 => card["minutes"] = json!(["30", "15", "30"][dice.below(4)..]),
         _ if dice.one_in(2) => card["due"] = Json::Null,
         _ => card["due"] = json!({ "day": dice.below(3) }),
     }
