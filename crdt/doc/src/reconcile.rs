@@ -19,7 +19,7 @@
 //! |---|---|
 //! | `shape` | `Shape`, which names the texts, counters, flags, sets and list keys in a value |
 //! | `part` | the content of an excerpt |
-//! | `defaults`, `changes` | how `update` separates the user's changes from what reading has added |
+//! | `defaults`, `unknown_members`, `changes` | how `update` separates the user's changes from what reading has added |
 //! | `plan`, `writer` | the two steps |
 //! | `pointer`, `write` | how a path is followed, and what is checked at its end |
 //! | `moves` | records that have changed their places |
@@ -35,6 +35,7 @@ mod part;
 mod plan;
 mod pointer;
 mod shape;
+mod unknown_members;
 mod write;
 mod writer;
 

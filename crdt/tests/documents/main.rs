@@ -57,6 +57,7 @@ mod undo_drafts;
 mod undo_records;
 mod undo_structs;
 mod undo_with_others;
+mod unknown_members;
 mod update;
 mod utf16;
 mod values;

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use super::defaults::{adds_up, as_plain, is_struct};
+use super::unknown_members::changed_members;
 use crate::matching::elements::{self, Sources};
 use crate::matching::identity::is_read_from;
 use crate::matching::ids::changed_id;
@@ -313,6 +314,11 @@ impl<'s> Attempt<'s> {
         after: &[Node],
         kind: &ListKind,
     ) -> Option<Node> {
+        if matches!(kind, ListKind::Set | ListKind::Unordered(_))
+            && let Some(members) = changed_members(stored, before, after)
+        {
+            return Some(Node::List(members, kind.clone()));
+        }
         let origins = elements::origins(stored, before, kind)?;
         let values: Vec<Value> = before.iter().map(Node::to_value).collect();
         let mut sources: Sources = elements::sources(&values, after, kind);

@@ -33,7 +33,7 @@ impl MapMut<'_> {
     ///
     /// # Errors
     /// Those of [`hydrate`](Self::hydrate) and [`reconcile`](Self::reconcile). Nothing is written then. The changes
-    /// are written whatever `change` returns, even if that is an error.
+    /// are written whatever `change` returns, even if that is an error; see [`try_update`](Self::try_update).
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -82,8 +82,44 @@ impl MapMut<'_> {
         shape: &Shape,
         change: impl FnOnce(&mut T) -> R,
     ) -> Result<R, ValueError> {
+        self.try_update_with(path, shape, |value| Ok(change(value)))
+    }
+
+    /// Like [`update`](Self::update), but writes nothing if `change` fails.
+    ///
+    /// # Errors
+    /// That of `change`, and those of [`update`](Self::update).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let book = |seats: &mut Vec<u32>| -> Result<(), Box<dyn std::error::Error>> {
+    ///     seats.push(7);
+    ///     Err("the flight is full".into())
+    /// };
+    /// assert!(doc.transact(0, |tx| tx.try_update("/seats", book)).is_err());
+    /// assert_eq!(doc.to_string(), "{}");
+    /// ```
+    pub fn try_update<T: Serialize + DeserializeOwned, R, E: From<ValueError>>(
+        &mut self,
+        path: &str,
+        change: impl FnOnce(&mut T) -> Result<R, E>,
+    ) -> Result<R, E> {
+        self.try_update_with(path, &Shape::new(), change)
+    }
+
+    /// Like [`update_with`](Self::update_with), but writes nothing if `change` fails.
+    ///
+    /// # Errors
+    /// That of `change`, and those of [`update_with`](Self::update_with).
+    pub fn try_update_with<T: Serialize + DeserializeOwned, R, E: From<ValueError>>(
+        &mut self,
+        path: &str,
+        shape: &Shape,
+        change: impl FnOnce(&mut T) -> Result<R, E>,
+    ) -> Result<R, E> {
         let mut stored = self.find(path);
-        self.0.state().check()?;
+        self.0.state().check().map_err(ValueError::from)?;
         if shape.is_declared() && path.is_empty() && self.0.depth() == 0 {
             shape.check_view::<T>(&|| stored.clone())?;
         }
@@ -98,9 +134,10 @@ impl MapMut<'_> {
                     .ok_or(error)
             })?;
         let before = to_node(&value);
-        let result = change(&mut value);
+        let result = change(&mut value)?;
         let update = Update { path, shape, stored, reads_alias, read: reread::<T> };
-        update.write(self, before, to_node(&value)).map(|()| result)
+        update.write(self, before, to_node(&value))?;
+        Ok(result)
     }
 }
 
