@@ -2,6 +2,7 @@
 //!
 //! Most methods send a closure to the driver of the document's lane, and wait for its result.
 
+mod dropped;
 mod edit;
 mod forget;
 mod lanes;
@@ -173,28 +174,6 @@ impl Documents {
             driver.node.delete(now, &id).then(|| driver.node.version(&id).cloned().unwrap_or_default())
         };
         self.with(doc, delete).await
-    }
-
-    /// Returns the last local state of a deleted document, so that an app can copy unsynced edits into
-    /// another document.
-    ///
-    /// The state can be taken only once. Returns `None` on a daemon, if this peer deleted the document while
-    /// it was not in memory, and after sixteen further deletions.
-    ///
-    /// # Errors
-    /// [`PeerError::Stopped`].
-    pub async fn take_deleted(&self, doc: &DocId) -> Result<Option<AnyDoc>, PeerError> {
-        // The name may have been reused since the deletion.
-        let mut candidate = Some(self.find(doc).await?);
-        while let Some(doc) = candidate {
-            let id = doc.clone();
-            let last_state = self.with(&doc, move |driver, _| driver.node.take_deleted(&id)).await?;
-            if last_state.is_some() {
-                return Ok(last_state);
-            }
-            candidate = doc.predecessor();
-        }
-        Ok(None)
     }
 
     #[doc(hidden)]

@@ -6,13 +6,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::DocId;
+use crdt::sync::{DocId, Role};
+use crdt::{Replicated, VersionVector};
 use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
 use sync_daemon_store::internal::storage::policy::Policy;
 use sync_daemon_store::internal::storage::{SideScan, SideWrite, Space, Storage};
 use sync_daemon_store::internal::throttle::warn_throttled;
 use sync_daemon_store::internal::uptime::Uptime;
+use sync_daemon_store::internal::{platform, reserved};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 
@@ -34,39 +35,55 @@ pub struct DroppedCopies {
     storage: Option<Weak<dyn Storage>>,
     uptime: Arc<Uptime>,
     retention: Policy,
-    added: Notify,
-    /// Reviews take turns, so that an older result never replaces a newer one.
+    role: Role,
+    changed: Notify,
+    /// Reviews take turns, so that an older result never replaces a newer one. So do the takers of a copy.
     turn: Mutex<()>,
     /// The result of the last review, because the status must not wait for the store.
     summary: watch::Sender<(usize, Vec<String>)>,
 }
 
 impl DroppedCopies {
-    pub(crate) fn new(storage: Option<&Arc<dyn Storage>>, uptime: Arc<Uptime>, retention: Policy) -> Self {
+    pub(crate) fn new(
+        storage: Option<&Arc<dyn Storage>>,
+        uptime: Arc<Uptime>,
+        retention: Policy,
+        role: Role,
+    ) -> Self {
         DroppedCopies {
             storage: storage.map(Arc::downgrade),
             uptime,
-            retention,
-            added: Notify::new(),
+            // The work of an app never expires.
+            retention: if role == Role::Daemon { retention } else { Policy::default() },
+            role,
+            changed: Notify::new(),
             turn: Mutex::new(()),
             summary: watch::Sender::new((0, Vec::new())),
         }
     }
 
     /// Queues a copy. Call this before the store gets the tombstone, which then cannot be durable without the copy.
-    pub(crate) fn keep(&self, doc: &DocId, content: AnyDoc) {
+    pub(crate) fn keep(&self, doc: &DocId, mut content: AnyDoc) {
+        if self.role == Role::Daemon {
+            // Otherwise, text that was deleted earlier would outlast its retention period.
+            let version = content.version().clone();
+            content.trim(&version);
+        } else if reserved::is_reserved(doc.as_str()) {
+            return; // no app would discard it
+        }
         let doc = doc.name();
         let Ok(storage) = self.storage() else {
             tracing::warn!(%doc, "a deletion has dropped edits that the deleter had not seen; without a store, no copy is kept");
             return;
         };
-        let Some(write) = record::encode(&doc, content, &self.uptime) else {
+        let Some(write) = record::encode(&doc, &content, &self.uptime) else {
             tracing::error!(%doc, "a deletion has dropped edits that the deleter had not seen; the document is too large to keep");
             return;
         };
         storage.side_queue(vec![write]);
-        self.added.notify_one();
-        tracing::warn!(%doc, "a deletion has dropped edits that the deleter had not seen; `sync-daemon dropped` has a copy");
+        self.changed.notify_one();
+        let listing = if self.role == Role::Daemon { "sync-daemon dropped" } else { "dropped_copies" };
+        tracing::warn!(%doc, "a deletion has dropped edits that the deleter had not seen; `{listing}` has a copy");
     }
 
     /// Waits until the queued copies are durable, or the store has failed, which it reports itself.
@@ -104,12 +121,34 @@ impl DroppedCopies {
         Ok(true)
     }
 
+    /// Removes and returns the latest copy of a document. Its tombstone tells it from others that had the name.
+    pub(crate) async fn take(
+        &self,
+        name: &DocId,
+        tombstone: &VersionVector,
+    ) -> Result<Option<AnyDoc>, PeerError> {
+        let _turn = self.turn.lock().await;
+        let keys = self.keys(&record::name_prefix(name)).await?;
+        let mut copies = record::describe(keys);
+        copies.sort_by_key(|copy| copy.dropped_ms);
+        while let Some(copy) = copies.pop() {
+            let Some(content) = self.read(name, &copy.id).await? else { continue };
+            if tombstone.covers(content.version()) {
+                let keys = self.keys(&record::prefix(name, &copy.id)).await?;
+                self.remove(&keys).await?;
+                self.changed.notify_one();
+                return Ok(Some(content));
+            }
+        }
+        Ok(None)
+    }
+
     /// The number of copies, and the first of their names.
     pub(crate) fn summary(&self) -> (usize, Vec<String>) {
         self.summary.borrow().clone()
     }
 
-    /// Reviews the copies after each new one, and regularly. It never returns.
+    /// Reviews the copies after each change, and regularly. It never returns.
     pub(crate) async fn keep_reviewing(self: Arc<Self>) {
         let pause = self.retention.sweep_interval().unwrap_or(MAX_PAUSE).min(MAX_PAUSE);
         let mut has_queued = false;
@@ -119,7 +158,7 @@ impl DroppedCopies {
                 warn_throttled!(%error, "cannot review the dropped copies");
             }
             sleep(MIN_PAUSE).await;
-            has_queued = timeout(pause, self.added.notified()).await.is_ok();
+            has_queued = timeout(pause, self.changed.notified()).await.is_ok();
         }
     }
 

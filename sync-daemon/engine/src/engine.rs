@@ -164,7 +164,7 @@ impl Engine {
         _ = timeout(limit, wait).await;
         while !events.is_empty() {
             match events.try_recv() {
-                Ok(Event::Deleted { doc }) => self.note_deleted_edits(&doc).await,
+                Ok(Event::Deleted { doc }) if !has_store => self.note_deleted_edits(&doc).await,
                 // Without a store, a document that the deletion has spared ends with the app.
                 Ok(Event::Refused { doc, .. })
                     if !has_store && self.documents.has_deletion_conflict(&doc).await =>
@@ -176,7 +176,7 @@ impl Engine {
         }
     }
 
-    /// An app that is stopping cannot rescue its edits from a document that turns out to be deleted.
+    /// Without a store, an app that is stopping cannot rescue its edits from a document that turns out to be deleted.
     async fn note_deleted_edits(&self, doc: &DocId) {
         let last_state = self.documents.take_deleted(doc).await.ok().flatten();
         let id = doc.clone();

@@ -535,11 +535,13 @@ impl Peer {
     /// Returns the last local state of a deleted document, so that an app can copy unsynced edits into
     /// another document.
     ///
-    /// The state can be taken only once. Returns `None` on a daemon, if this peer deleted the document while
-    /// it was not in memory, and after sixteen further deletions.
+    /// Each state can be taken only once, the latest of a name first. If someone else has deleted unsent work of an
+    /// app with a data directory, this reads and discards its [dropped copy](Self::dropped_copies), also after a restart.
+    /// Any other state is kept in memory, until sixteen further deletions. Returns `None` on a daemon, and if this peer
+    /// deleted the document while it was not in memory.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`].
+    /// [`PeerError::Stopped`]; the errors of the store.
     pub async fn take_deleted(&self, doc: &DocId) -> Result<Option<AnyDoc>, PeerError> {
         self.documents().take_deleted(doc).await
     }

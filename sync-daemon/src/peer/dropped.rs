@@ -12,11 +12,12 @@ impl Peer {
     ///
     /// If another peer deletes a document without having seen all the edits that this daemon has, the daemon keeps
     /// its copy. That stays until it is discarded, or until its [retention period](crate::PeerOptions::retention) ends.
+    /// An app keeps its unsent work in the same way, but only discarding removes that.
     ///
     /// # Errors
     /// [`PeerError::NoStore`]; [`PeerError::Stopped`]; the errors of the store.
     pub async fn dropped_copies(&self, prefix: &str) -> Result<Vec<DroppedCopy>, PeerError> {
-        self.documents().dropped().list(prefix).await
+        self.documents().dropped_copies(prefix).await
     }
 
     /// The content of the dropped copy with this name and [id](DroppedCopy::id), if it exists.
@@ -24,7 +25,7 @@ impl Peer {
     /// # Errors
     /// Those of [`dropped_copies`](Self::dropped_copies).
     pub async fn read_dropped_copy(&self, name: &DocId, id: &str) -> Result<Option<AnyDoc>, PeerError> {
-        self.documents().dropped().read(name, id).await
+        self.documents().read_dropped_copy(name, id).await
     }
 
     /// Removes a dropped copy for good, and returns whether it existed.
@@ -32,6 +33,6 @@ impl Peer {
     /// # Errors
     /// Those of [`dropped_copies`](Self::dropped_copies).
     pub async fn discard_dropped_copy(&self, name: &DocId, id: &str) -> Result<bool, PeerError> {
-        self.documents().dropped().discard(name, id).await
+        self.documents().discard_dropped_copy(name, id).await
     }
 }

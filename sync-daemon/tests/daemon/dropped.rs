@@ -1,4 +1,4 @@
-//! A daemon keeps its copy of a deleted document if that has edits which the deleter had not seen.
+//! A daemon or an app keeps its copy of a deleted document if that has edits which the deleter had not seen.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crdt::dots::Cx;
 use crdt::sync::Document;
 use crdt::{Replicated, VersionVector};
 use serde_json::json;
-use sync_daemon::{Peer, PeerOptions};
+use sync_daemon::{Peer, PeerConfig, PeerOptions};
 
 use crate::support::*;
 
@@ -118,4 +118,73 @@ async fn a_writer_may_not_use_the_copies() {
     for line in ["GET /v1/docs?dropped=true", "GET notes/a?dropped=0", "DELETE notes/a?dropped=0"] {
         assert_eq!(site.send(line, &[&token], "").await.status, 403, "{line}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_app_keeps_its_work_in_many_documents_until_it_discards_it() {
+    let hub = Peer::start(daemon("hub", &[])).await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let config = |peers: &[String]| PeerConfig { interest: only("jobs/"), ..client(peers) };
+    let app = start_in(&dir, config(&[])).await;
+    let count = 16 * sync_daemon_store::internal::lanes::LANES + 1;
+    for n in 0..count {
+        let name = format!("jobs/{n}");
+        let write = async |key: &'static str| {
+            let change = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put(key, 1));
+            app.edit(&id(&name), change).await.unwrap().into_value();
+        };
+        write("seen").await;
+        delete_before(&hub, &app, &name, async || write("late").await).await;
+    }
+    app.shutdown().await;
+
+    let app = start_in(&dir, config(&[url(&hub)])).await;
+    keeps(&app, count).await;
+    until("nothing is unsynced", async || app.documents().progress().await.unwrap().unsynced == 0).await;
+    app.shutdown().await;
+
+    let app = start_in(&dir, config(&[])).await;
+    let copies = app.dropped_copies("").await.unwrap();
+    assert_eq!(copies.len(), count);
+    let name = id(&copies[0].name);
+    let content = app.read_dropped_copy(&name, &copies[0].id).await.unwrap().unwrap();
+    assert_eq!(content.value().to_string(), r#"{"late":1,"seen":1}"#);
+    assert!(app.discard_dropped_copy(&name, &copies[0].id).await.unwrap());
+    assert!(app.take_deleted(&name).await.unwrap().is_none());
+    keeps(&app, count - 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_app_takes_the_states_of_a_reused_name_once_and_the_latest_first() {
+    let hub = Peer::start(daemon("hub", &[])).await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let app = start_in(&dir, client(&[])).await;
+    drop_an_edit(&hub, &app).await;
+    app.shutdown().await;
+
+    let app = start_in(&dir, client(&[])).await;
+    app.reuse_name(&note()).await.unwrap();
+    put(&app, "new", 1).await;
+    app.delete(&note()).await.unwrap();
+    assert_eq!(app.dropped_copies("").await.unwrap().len(), 1);
+    for expected in [r#"{"new":1}"#, r#"{"late":1,"seen":1}"#] {
+        let state = app.take_deleted(&note()).await.unwrap().unwrap();
+        assert_eq!(state.value().to_string(), expected);
+    }
+    assert!(app.take_deleted(&note()).await.unwrap().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_app_keeps_no_copy_of_untouched_initial_content() {
+    let hub = Peer::start(daemon("hub", &[])).await.unwrap();
+    put(&hub, "old", 1).await;
+    hub.delete(&note()).await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let app = start_in(&dir, client(&[])).await;
+    let initialize = |doc: &mut crdt::Doc, _| doc.initialize(&json!({"title": "Untitled"})).unwrap();
+    app.edit(&note(), initialize).await.unwrap().into_value();
+    app.add_peer(&url(&hub)).await.unwrap();
+    until("the deletion arrives", async || app.documents().is_deleted(&note()).await).await;
+    assert!(app.dropped_copies("").await.unwrap().is_empty());
+    assert!(app.take_deleted(&note()).await.unwrap().is_some());
 }

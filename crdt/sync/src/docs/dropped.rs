@@ -3,7 +3,7 @@
 use crdt_core::VersionVector;
 use crdt_core::internal::sorted::SortedMap;
 
-use crate::{DocId, Document};
+use crate::{Deleted, DocId, Document, Role};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Dropped<D> {
@@ -38,13 +38,13 @@ impl<D: Document> Dropped<D> {
     }
 
     /// Ends the deletion of a document. Gives its last state back, unless that is kept here.
-    pub(crate) fn settle(&mut self, doc: &DocId, last: Option<D>) -> Option<D> {
+    pub(crate) fn settle(&mut self, doc: &DocId, last: Option<D>, role: Role) -> Option<D> {
         if !self.applies_to(doc) {
             return last;
         }
         let seen = self.seen.remove(doc);
         let last = last?;
-        if seen.is_none_or(|seen| seen.covers(last.version())) {
+        if seen.is_none_or(|seen| !has_unseen_edits(last.version(), &seen, role)) {
             return Some(last);
         }
         self.copies.insert(doc.clone(), last);
@@ -54,4 +54,12 @@ impl<D: Document> Dropped<D> {
     pub(crate) fn take(&mut self, doc: &DocId) -> Option<D> {
         self.copies.remove(doc)
     }
+}
+
+fn has_unseen_edits(version: &VersionVector, seen: &VersionVector, role: Role) -> bool {
+    // An app can write its initial content again, but a daemon may have the only copy of some.
+    if role == Role::Client {
+        return Deleted::identifying_writers(version).any(|writer| version.get(writer) > seen.get(writer));
+    }
+    !seen.covers(version)
 }

@@ -126,12 +126,12 @@ impl<D: Document> Node<D> {
     /// Replaces a document by its tombstone. Returns `false` if this program does not support tombstones.
     pub(super) fn replace_with_tombstone(&mut self, id: &DocId, is_swept: bool) -> bool {
         let Some((seen, mut tombstone)) = self.docs.get(id).and_then(|slot| slot.tombstone(is_swept)) else {
-            self.dropped.settle(id, None);
+            self.dropped.settle(id, None, self.config.role);
             return false;
         };
         tombstone.mark_unstored();
         let last = self.swap_doc(id, tombstone);
-        let last = self.dropped.settle(id, last);
+        let last = self.dropped.settle(id, last, self.config.role);
         if let Some(last) = last.filter(|_| self.config.role == Role::Client) {
             self.deleted.push(id, last);
         }

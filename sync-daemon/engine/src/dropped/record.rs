@@ -63,6 +63,11 @@ impl Key {
     }
 }
 
+/// What the keys of all copies of a name start with.
+pub(super) fn name_prefix(name: &DocId) -> Vec<u8> {
+    format!("{name}\0").into_bytes()
+}
+
 /// What the keys of one copy start with. A name has no control characters, so the zero ends it.
 pub(super) fn prefix(name: &DocId, id: &str) -> Vec<u8> {
     format!("{name}\0{id}\0").into_bytes()
@@ -77,10 +82,8 @@ pub(super) fn describe(keys: Vec<Key>) -> Vec<DroppedCopy> {
 }
 
 /// The write that stores a copy; `None` if it is too large.
-pub(super) fn encode(name: &DocId, mut content: AnyDoc, uptime: &Uptime) -> Option<SideWrite> {
-    let version = content.version().clone();
-    // Otherwise, text that was deleted earlier would outlast its retention period.
-    content.trim(&version);
+pub(super) fn encode(name: &DocId, content: &AnyDoc, uptime: &Uptime) -> Option<SideWrite> {
+    let version = content.version();
     let value = content.delta_since(&VersionVector::new()).to_bytes();
 
     let mut key = prefix(name, &format!("{:016x}", version.fingerprint() as u64));

@@ -223,13 +223,17 @@ impl Launch {
                 store.observe_compactions(move |doc| quotas.record_compacted(doc));
             }
             let suspects = (settings.role == Role::Client || storage.is_none()).then(Suspects::default);
-            let dropped =
-                DroppedCopies::new(storage.as_ref(), Arc::clone(&uptime), settings.retention.clone());
+            let dropped = DroppedCopies::new(
+                storage.as_ref(),
+                Arc::clone(&uptime),
+                settings.retention.clone(),
+                settings.role,
+            );
             let dropped = Arc::new(dropped);
             let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 node.skip_idle_digests(IDLE_ROUNDS);
-                if settings.role == Role::Daemon {
+                if settings.role == Role::Daemon || storage.is_some() {
                     node.keep_dropped();
                 }
                 Driver::new(Setup {
@@ -316,7 +320,7 @@ impl Launch {
             if settings.role == Role::Client {
                 engine.tasks.spawn(engine.documents.clone().keep_following_names());
             }
-            if settings.role == Role::Daemon && store.exists() {
+            if store.exists() {
                 engine.tasks.spawn(dropped.keep_reviewing());
             }
             engine.spawn_standby_watch();

@@ -17,7 +17,7 @@ use crate::authors::uses::IdUse;
 use crate::event::Event;
 
 impl Driver {
-    pub(super) fn handle_outputs(&mut self) {
+    pub(crate) fn handle_outputs(&mut self) {
         while let Some(broadcast) = self.node.poll_broadcast() {
             let own = self.node.config().id;
             let copies = self.store.embedded().map(|store| store.state.copies());
