@@ -12,12 +12,18 @@
 
 use std::time::Duration;
 
-use crdt::sync::{DocId, Interest, Kind};
+use crdt::sync::{DocId, Interest};
 use serde::{Deserialize, Serialize};
-use sync_daemon_client::{Client, ClientConfig};
+use sync_daemon_client::{Abort, Client, ClientConfig, OpenOptions};
+use tokio::time::timeout;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Todo {
+    items: Vec<Item>,
+}
 
 /// If one person checks off an item while another moves it, both changes are kept.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct Item {
     what: String,
     #[serde(default)]
@@ -32,8 +38,6 @@ enum Command {
     Move(usize, usize),
 }
 
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
 const USAGE: &str = "usage: todo DIRECTORY (list | add TEXT | done N | undone N | drop N | move N TO)";
 /// How long to wait for the daemon before working offline.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,7 +50,7 @@ async fn main() {
     }
 }
 
-async fn run() -> Result<(), Error> {
+async fn run() -> Result<(), Box<dyn std::error::Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = args.iter().skip(1).map(String::as_str).collect();
     let Some((directory, command)) = args.first().filter(|first| !first.starts_with('-')).zip(parse(&words))
@@ -59,18 +63,13 @@ async fn run() -> Result<(), Error> {
     let mut config = ClientConfig::new("todo", &daemon, Interest::one(list.clone()));
     config.data_dir = Some(directory.into());
     let client = Client::start(config).await?;
-    client.open(&list, Kind::DOC).await?;
-    let synced = tokio::time::timeout(SYNC_TIMEOUT, client.wait_synced(&list)).await;
-
-    let change = move |items: &mut Vec<Item>| execute(command, items);
-    let written = client.transact(&list, move |tx| tx.update("/items", change)).await?;
-    let saved = match synced {
-        Ok(Ok(())) => tokio::time::timeout(SYNC_TIMEOUT, client.wait_durable(&list, &written.version)).await,
-        failure => failure,
-    };
+    let todo = client.open(&list, OpenOptions::new(Todo::default())).await?;
+    _ = timeout(SYNC_TIMEOUT, todo.wait_synced()).await; // the next wait reports a failure
+    todo.update(move |todo| execute(command, &mut todo.items)).await?;
+    let saved = timeout(SYNC_TIMEOUT, todo.wait_synced()).await;
     client.shutdown().await?;
 
-    let items = written.value??;
+    let items = &todo.get()?.items;
     if items.is_empty() {
         println!("nothing to do");
     }
@@ -98,8 +97,7 @@ fn parse(words: &[&str]) -> Option<Command> {
     })
 }
 
-/// Changes the items, and returns a copy to print. `update` writes the difference to the document.
-fn execute(command: Command, items: &mut Vec<Item>) -> Result<Vec<Item>, Error> {
+fn execute(command: Command, items: &mut Vec<Item>) -> Result<(), Abort> {
     match command {
         Command::List => {}
         Command::Add(what) => items.push(Item { what, done: false }),
@@ -111,5 +109,5 @@ fn execute(command: Command, items: &mut Vec<Item>) -> Result<Vec<Item>, Error> 
         }
         _ => return Err("there is no such item".into()),
     }
-    Ok(items.clone())
+    Ok(())
 }

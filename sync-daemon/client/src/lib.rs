@@ -3,7 +3,12 @@
 //!
 //! ```
 //! use crdt::sync::{DocId, Interest};
-//! use sync_daemon_client::{Client, ClientConfig};
+//! use sync_daemon_client::{Client, ClientConfig, OpenOptions};
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Shopping {
+//!     items: Vec<String>,
+//! }
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -14,8 +19,10 @@
 //! config.data_dir = Some(dir.path().into()); // keeps offline edits across restarts
 //!
 //! let client = Client::start(config).await?;
-//! client.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?.into_value();
-//! assert_eq!(client.progress().await?.unsynced, 1);
+//! let list = client.open(&note, OpenOptions::new(Shopping { items: vec!["milk".into()] })).await?;
+//! list.update(|list| Ok(list.items.pop())).await?;
+//! assert!(list.get()?.items.is_empty());
+//! assert!(list.status().is_unsent());
 //! client.shutdown().await?;
 //! # Ok(())
 //! # }
@@ -23,7 +30,7 @@
 //!
 //! # Read next
 //!
-//! 1. [`Documents`] has the methods with which a [`Client`] reads and edits. Those of `sync_daemon::Peer` have examples.
+//! 1. [`Handle`] is an open document. [`Documents`] has the calls beneath it; those of `sync_daemon::Peer` have examples.
 //! 2. [`ClientConfig`] sets the access token, and further daemons for a failover.
 //! 3. [`Event`] tells you of changes and refusals.
 //! 4. [`Progress`] says whether to show "offline" or "syncing".
@@ -31,6 +38,13 @@
 //!
 //! An app needs `sync_daemon::Peer` to listen, for leases, saved versions and the change feed, and for Yjs and automerge
 //! documents. Each opens the other's data directory, unless that holds such a document.
+
+mod binding;
+mod error;
+mod handle;
+mod open_as;
+mod options;
+mod view;
 
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -43,6 +57,7 @@ pub use sync_daemon_engine::internal::access::AccessToken;
 pub use sync_daemon_engine::internal::attachments::{Attachment, AttachmentError, Attachments, FileHash};
 pub use sync_daemon_engine::internal::authors::{Author, AuthorRole};
 pub use sync_daemon_engine::internal::dial::Credentials;
+pub use sync_daemon_engine::internal::documents::doc_status::DocStatus;
 pub use sync_daemon_engine::internal::documents::listing::{DocInfo, DocPage, DocQuery};
 pub use sync_daemon_engine::internal::documents::typed::Observer;
 pub use sync_daemon_engine::internal::documents::{Documents, Written};
@@ -55,6 +70,11 @@ pub use sync_daemon_store::internal::error::{PeerError, StartError};
 #[allow(deprecated)]
 pub use sync_daemon_store::internal::version_token::{BadToken, Token};
 pub use sync_daemon_store::internal::version_token::{BadVersionToken, VersionToken};
+
+pub use crate::error::{Abort, HandleError};
+pub use crate::handle::Handle;
+pub use crate::open_as::OpenAs;
+pub use crate::options::{Content, OpenOptions};
 
 /// How long a client waits for a daemon when it is shut down.
 const DELIVER_WITHIN: Duration = Duration::from_secs(5);
@@ -123,6 +143,16 @@ impl Client {
             ..Settings::new(&config.name, Role::Client, config.interest)
         };
         Ok(Client(Arc::new(Engine::start(settings).await?)))
+    }
+
+    /// With [`OpenOptions`], subscribes to a document and returns a [`Handle`], without waiting for the network. The
+    /// document stays subscribed and in memory after the handle is dropped. With a `Kind`, this is [`Documents::open`].
+    ///
+    /// # Errors
+    /// [`HandleError::Value`] if the shape does not fit the type or the initial content, and those of
+    /// [`Documents::subscribe`] and [`Documents::edit`]. A deleted document gets a handle, whose status says so.
+    pub async fn open<O: OpenAs>(&self, doc: &DocId, options: O) -> O::Output {
+        options.open_in(&self.0, doc).await
     }
 
     /// Sets the access token for future connections. A daemon closes a connection when its token expires, and

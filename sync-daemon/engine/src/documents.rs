@@ -2,6 +2,7 @@
 //!
 //! Most methods send a closure to the driver of the document's lane, and wait for its result.
 
+pub mod doc_status;
 mod dropped;
 mod edit;
 mod forget;

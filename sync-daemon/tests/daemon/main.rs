@@ -24,6 +24,7 @@ mod failover;
 mod feed;
 mod forgetting;
 mod freeing;
+mod handle;
 mod history;
 mod http;
 mod http_client;

@@ -29,7 +29,8 @@ impl Documents {
         Documents(Arc::clone(&self.0), Addressing::ByName)
     }
 
-    pub(crate) fn by_id(&self) -> Documents {
+    #[doc(hidden)]
+    pub fn by_id(&self) -> Documents {
         Documents(Arc::clone(&self.0), Addressing::ById)
     }
 
@@ -156,7 +157,8 @@ impl Documents {
 
     /// Extends an app's subscription to a document to those that have got its name since. What the app has written
     /// under the name before it ever met a daemon goes to the document that has the name now.
-    pub(super) fn follow<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), PeerError>> {
+    #[doc(hidden)]
+    pub fn follow<'a>(&'a self, doc: &'a DocId) -> BoxFuture<'a, Result<(), PeerError>> {
         Box::pin(async move {
             let mut doc = doc.clone();
             while self.config().role == Role::Client {

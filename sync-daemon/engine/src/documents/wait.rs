@@ -40,7 +40,7 @@ fn is_of_successor(driver: &Driver, doc: &DocId, events: &VersionVector) -> bool
 
 impl Documents {
     /// Waits until a condition about this document holds.
-    async fn when(
+    pub(super) async fn when(
         &self,
         doc: &DocId,
         condition: impl Fn(&Driver) -> bool + Send + 'static,
