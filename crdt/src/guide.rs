@@ -92,12 +92,13 @@
 //!
 //! | Feature | Provides |
 //! |---|---|
+//! | `std` | encodings of `HashMap` and `HashSet`. `doc` includes them |
 //! | `doc` | [`Doc`]: documents with text, lists, undo, history and snapshots. Every feature below except `derive` enables it |
 //! | `sync` | modules `sync`, the protocol without I/O, and `typed`; the `sync-daemon` crate adds networking and storage |
 //! | `automerge` | `AutomergeDoc` |
 //! | `yjs` | `YjsDoc` |
 //! | `derive` | `#[derive(Crdt)]`, `#[derive(Encode, Decode)]`; for documents `#[derive(Schema)]`, `#[derive(Plain)]` |
-//! | `serde` | `put_value`, `reconcile` and `hydrate`; module `plain`: serde support for the visible content |
+//! | `serde` | `put_value`, `reconcile` and `hydrate`; `Serde`, for serde types in registers and sets; module `plain`: serde support for the visible content |
 //! | `json` | `Value::to_json`, `from_json` and `parse_json`: JSON without loss. It enables `serde` |
 //! | `kit` | module `testkit`: the convergence kit for your own types, without documents |
 //! | `testkit` | `kit`, its models of documents, and the network simulator |

@@ -41,12 +41,17 @@
 #![no_std]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+#[cfg(feature = "serde")]
+extern crate alloc;
+
 #[cfg(feature = "doc")]
 pub mod doc;
 #[cfg(feature = "kit")]
 mod fuzz_crdt;
 pub mod guide;
 pub mod internal;
+#[cfg(feature = "serde")]
+mod serde_value;
 
 #[doc(inline)]
 pub use crdt_core::{
@@ -89,6 +94,8 @@ pub use crdt_testkit::strategy;
 #[cfg(feature = "doc")]
 #[doc(no_inline)]
 pub use doc::Doc;
+#[cfg(feature = "serde")]
+pub use serde_value::{Serde, SerdeError};
 
 #[doc(hidden)] // the paths of release 0.3.0
 pub use internal::*;

@@ -7,12 +7,31 @@
 //!
 //! Read each value with the [`Reader`] method that has the same name as the [`Writer`] method that wrote it,
 //! because snapshots encode dots and timestamps more compactly than plain integers.
+//!
+//! # Values that a CRDT can hold
+//!
+//! | Value | What it needs |
+//! |---|---|
+//! | integers, `bool`, `char`, `String`, `Duration`, `Uuid` | nothing |
+//! | options, tuples of up to 12 items, arrays, lists, `BTreeSet`, `BTreeMap`, `Box`, `Rc`, `Arc` | nothing |
+//! | `HashSet`, `HashMap` | keys that are `Ord`, and the feature `std` or `doc` |
+//! | `f32`, `f64` | [`Ordered`] in a set, as a key, and in a max or min register |
+//! | your own struct or enum | `#[derive(Encode, Decode)]`, with the feature `derive` |
+//! | any serde type | the wrapper `crdt::Serde`, with the feature `serde` |
+//!
+//! A `usize` or `isize` has the same bytes on every platform, but a 32-bit program refuses a number that it cannot
+//! hold. A value cannot be read back if its structs, collections and boxes nest deeper than [`Reader::MAX_DEPTH`].
 
+mod collections;
 mod compact;
 mod description;
+mod float;
 mod frames;
+mod numbers;
+mod pointers;
 mod primitives;
 mod reader;
+mod tuples;
 mod type_name;
 
 use alloc::vec::Vec;
@@ -27,6 +46,7 @@ use crate::util::sorted::SortedMap;
 use compact::Previous;
 #[doc(hidden)]
 pub use description::{DerivedKind, Description};
+pub use float::Ordered;
 #[doc(hidden)]
 pub use frames::{Decoded, Fields, Layout};
 pub(crate) use frames::{UNKNOWN_VARIANT, read_in, to_framed_bytes};
@@ -100,6 +120,12 @@ messages! { DecodeError {
 /// assert_eq!(<(String, u64)>::decode(&mut r).unwrap(), ("tea".to_string(), 300));
 /// r.end().unwrap();
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be saved or sent, because it does not implement `Encode`",
+    note = "for your own type, add `#[derive(crdt::Encode, crdt::Decode)]` (feature `derive`)",
+    note = "for a serde type, use `crdt::Serde<{Self}>` (feature `serde`)",
+    note = "`HashMap` and `HashSet` need the feature `std`"
+)]
 pub trait Encode {
     /// Appends the value. Equal values append equal bytes.
     fn encode(&self, w: &mut Writer);
@@ -111,6 +137,15 @@ pub trait Encode {
         Self: Sized,
     {
         name.identifier::<Self>();
+    }
+
+    /// Writes a list of this type. It is a method so that `u8` can copy all items at once.
+    #[doc(hidden)]
+    fn encode_as_list(items: &[Self], w: &mut Writer)
+    where
+        Self: Sized,
+    {
+        collections::write_items(items.iter(), w, Self::encode);
     }
 }
 
@@ -134,12 +169,24 @@ pub trait Encode {
 /// assert_eq!(from_bytes(&to_bytes(&Percent(7))), Ok(Percent(7)));
 /// assert!(from_bytes::<Percent>(&to_bytes(&101u64)).is_err());
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be loaded or received, because it does not implement `Decode`",
+    note = "for your own type, add `#[derive(crdt::Encode, crdt::Decode)]` (feature `derive`)",
+    note = "for a serde type, use `crdt::Serde<{Self}>` (feature `serde`)",
+    note = "`HashMap` and `HashSet` need the feature `std`"
+)]
 pub trait Decode: Sized {
     /// Reads one value.
     ///
     /// # Errors
     /// Any byte string that [`Encode`] would not have produced is refused.
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError>;
+
+    /// Reads what [`Encode::encode_as_list`] wrote.
+    #[doc(hidden)]
+    fn decode_as_list(r: &mut Reader<'_>) -> Result<Vec<Self>, DecodeError> {
+        collections::read_items(r)
+    }
 }
 
 /// Appends values to a body and collects the replica ids they name.

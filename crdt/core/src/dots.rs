@@ -82,6 +82,10 @@ use values::{List, Values};
 /// b.apply(&five);
 /// assert_eq!(b.value().highest(), Some(7));
 /// ```
+#[diagnostic::on_unimplemented(
+    note = "keep a plain value in a register, such as `LwwRegister<{Self}>`",
+    note = "for a struct of CRDTs, add `#[derive(crdt::Crdt)]` (feature `derive`)"
+)]
 pub trait DotStore: Clone + Default + PartialEq + Debug {
     /// Whether nothing is visible, so that the store equals its default.
     fn is_bottom(&self) -> bool;

@@ -33,6 +33,10 @@ const SEAL_BYTES: usize = 5;
 /// assert_eq!(AwSet::<String>::document_type(), "AwSet<String>");
 /// assert_eq!(PoLog::<Add>::document_type(), "PoLog<Add>");
 /// ```
+#[diagnostic::on_unimplemented(
+    note = "a typed document is a CRDT whose values implement `Encode` and `Decode`",
+    note = "add `#[derive(crdt::Encode, crdt::Decode)]` to your own values, and wrap serde types in `crdt::Serde`"
+)]
 pub trait DocType: Sized + 'static {
     #[doc(hidden)]
     type State: State;

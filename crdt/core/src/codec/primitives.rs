@@ -1,4 +1,4 @@
-//! The canonical bytes of dots, times, numbers, strings, options and pairs.
+//! The canonical bytes of dots, times, the basic integers, strings and options.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -54,12 +54,20 @@ impl Encode for u8 {
     fn encode(&self, w: &mut Writer) {
         w.u8(*self);
     }
+
+    fn encode_as_list(items: &[u8], w: &mut Writer) {
+        w.bytes(items);
+    }
 }
 
 impl Decode for u8 {
     #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         r.u8()
+    }
+
+    fn decode_as_list(r: &mut Reader<'_>) -> Result<Vec<u8>, DecodeError> {
+        r.bytes().map(<[u8]>::to_vec)
     }
 }
 
@@ -139,22 +147,6 @@ impl Decode for String {
     }
 }
 
-impl Encode for Vec<u8> {
-    fn encode(&self, w: &mut Writer) {
-        w.bytes(self);
-    }
-
-    fn write_type_name(name: &mut TypeName) {
-        name.plain("Vec<u8>");
-    }
-}
-
-impl Decode for Vec<u8> {
-    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        r.bytes().map(<[u8]>::to_vec)
-    }
-}
-
 impl<T: Encode> Encode for Option<T> {
     fn encode(&self, w: &mut Writer) {
         self.is_some().encode(w);
@@ -169,23 +161,5 @@ impl<T: Encode> Encode for Option<T> {
 impl<T: Decode> Decode for Option<T> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(if bool::decode(r)? { Some(T::decode(r)?) } else { None })
-    }
-}
-
-impl<A: Encode, B: Encode> Encode for (A, B) {
-    fn encode(&self, w: &mut Writer) {
-        self.0.encode(w);
-        self.1.encode(w);
-    }
-
-    fn write_type_name(name: &mut TypeName) {
-        name.list(['(', ')'], &[A::write_type_name, B::write_type_name]);
-    }
-}
-
-impl<A: Decode, B: Decode> Decode for (A, B) {
-    #[inline]
-    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok((A::decode(r)?, B::decode(r)?))
     }
 }

@@ -305,6 +305,13 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
+    /// The next `N` bytes.
+    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+        let mut bytes = [0; N];
+        bytes.copy_from_slice(self.raw(N)?);
+        Ok(bytes)
+    }
+
     /// Bytes with their length in front.
     ///
     /// # Errors
