@@ -13,6 +13,7 @@ mod removals;
 #[path = "../support/mod.rs"]
 mod support;
 mod tree;
+mod values;
 
 /// The daemon's allocator, which is faster than the system's and reuses large blocks.
 #[global_allocator]
