@@ -61,6 +61,7 @@ pages! {
     peers: "docs/peers.md",
     quotas: "docs/quotas.md",
     deleting: "docs/deleting.md",
+    replication: "docs/replication.md",
     retention: "docs/retention.md",
     rich_text_format: "docs/rich-text-format.md",
     scaling: "docs/scaling.md",

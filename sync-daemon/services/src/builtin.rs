@@ -6,6 +6,7 @@
 
 mod change;
 mod element;
+mod json;
 mod ops;
 mod shape;
 mod store;
@@ -36,7 +37,7 @@ pub enum BuiltinError {
     /// The document cannot be decoded.
     #[error(transparent)]
     Type(#[from] TypeError),
-    /// The value has no JSON form, such as a map whose keys are tuples.
+    /// The value has no JSON form.
     #[error("its value cannot be shown as JSON: {0}")]
     Json(#[from] serde_json::Error),
 }

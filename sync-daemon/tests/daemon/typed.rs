@@ -1,15 +1,18 @@
 //! Typed documents, through daemon processes that were not compiled with the tests' types.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::process::Stdio;
+use std::time::Duration;
 
+use crdt::codec::Ordered;
 use crdt::counter::{BoundedCounter, PnCounter};
 use crdt::dots::Cx;
 use crdt::flag::EwFlag;
 use crdt::log::Log;
 use crdt::map::{LwwMap, OrMap};
 use crdt::one_of::OneOf;
-use crdt::oplog::{Add, AwSetOp, PoLog};
+use crdt::oplog::{Add, AwSetOp, LwwMapOp, PoLog};
 use crdt::register::{LwwRegister, MvRegister};
 use crdt::set::AwSet;
 use crdt::sync::{Interest, OpenError};
@@ -21,6 +24,7 @@ use sync_daemon::internal::http;
 use sync_daemon::{Event, Peer, PeerConfig, PeerError, WriteConcern};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+use uuid::Uuid;
 
 use crate::support::{PATIENCE, Process, client, daemon, free_address, id, program, url, within};
 
@@ -406,4 +410,77 @@ async fn counters_and_sets_work_from_the_command_line() {
     let change: serde_json::Value =
         serde_json::from_slice(&watch.wait_with_output().unwrap().stdout).unwrap();
     assert!(change["path"] == "" && change["value"].as_i64() >= Some(1), "{change}");
+}
+
+/// Checks that `get` and `watch` show `expected` at `/value`. `edit` must give the document a new value each time.
+async fn assert_shown(name: &str, expected: serde_json::Value, edit: impl AsyncFn(&Peer, usize)) {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = Process::start(dir.path(), free_address(), &[]).await;
+    let app = app(daemon.address, None).await;
+    let watch = program(&["watch", name, "--count", "1", "--json"]).to(daemon.address);
+    let mut watch = watch.command().stdout(Stdio::piped()).spawn().unwrap();
+    // The first edits may come before the watch has started.
+    let edits = async {
+        for round in 0.. {
+            edit(&app, round).await;
+            let version = app.version(&id(name)).await.unwrap();
+            app.wait_durable(&id(name), &version).await.unwrap();
+            if watch.try_wait().unwrap().is_some() {
+                break;
+            }
+        }
+    };
+    within("a watched value", edits).await;
+    let watched = watch.wait_with_output().unwrap();
+    let watched: serde_json::Value = serde_json::from_slice(&watched.stdout).unwrap();
+    assert_eq!(watched["value"]["value"], expected);
+
+    let got = program(&["get", name]).to(daemon.address).run().await.success();
+    let got: serde_json::Value = serde_json::from_str(&got).unwrap();
+    assert_eq!(got["value"], expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn standard_values_are_shown_from_deltas() {
+    assert_shown("sets", json!(["-inf", -1.5, 0.1, "NaN"]), async |app, round| {
+        let edit = move |sets: &mut OrMap<String, AwSet<Ordered<f64>>>, cx: &mut Cx| {
+            for float in [f64::NAN, 0.1, -1.5, f64::NEG_INFINITY] {
+                sets.update("value".into(), cx, |set, cx| set.insert(Ordered::new(float), cx));
+            }
+            sets.update("round".into(), cx, |set, cx| set.insert(Ordered::new(round as f64), cx));
+        };
+        app.update(&id("sets"), edit).await.unwrap().into_value();
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn standard_values_are_shown_from_a_whole_state() {
+    type Registers = OrMap<String, LwwRegister<(Uuid, u128, Vec<String>)>>;
+    let uuid = Uuid::from_u128(7);
+    let expected = json!([uuid.to_string(), u128::MAX.to_string(), ["tea"]]);
+    assert_shown("registers", expected, async |app, round| {
+        // The replaced values are large enough for the app to write a snapshot.
+        for size in [20_000, 20_000, 20_000, 1] {
+            let edit = move |map: &mut Registers, cx: &mut Cx| {
+                let filler = vec!["x".repeat(size)];
+                map.update("value".into(), cx, |r, cx| r.set((uuid, u128::MAX, vec!["tea".into()]), cx));
+                map.update("round".into(), cx, |r, cx| r.set((uuid, round as u128, filler), cx));
+            };
+            app.update(&id("registers"), edit).await.unwrap().into_value();
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn standard_values_are_shown_from_operations() {
+    assert_shown("map", json!({"[-1,2]": [3, {"secs": 4, "nanos": 5}]}), async |app, round| {
+        for (key, number) in [("value", 3), ("round", round)] {
+            let value = HashMap::from([([-1_i32, 2], (number, Duration::new(4, 5)))]);
+            let put = LwwMapOp::Put(key.to_owned(), value);
+            app.update_ops(&id("map"), move |ops| ops.apply(put.clone())).await.unwrap().into_value();
+        }
+    })
+    .await;
 }

@@ -7,7 +7,7 @@ use crdt::oplog::{
 };
 use serde::Serialize;
 
-use super::element::{Element, is_element};
+use super::element::{Element, Key, is_element};
 use super::shape::Shape;
 
 /// Lists the operations with a check for each of their parameters, and forwards every method to them.
@@ -112,6 +112,6 @@ any_op! {
     TwoPhaseOp: TwoPhaseOp<Element> [is_element],
     LwwSetOp: LwwSetOp<Element> [is_element],
     Append: Append<Element> [is_element],
-    LwwMapOp: LwwMapOp<Element, Element<1>> [is_element, is_element],
-    MapOp: MapOp<Element, AnyOp> [is_element, is_op],
+    LwwMapOp: LwwMapOp<Key, Element<1>> [is_element, is_element],
+    MapOp: MapOp<Key, AnyOp> [is_element, is_op],
 }

@@ -71,6 +71,12 @@ impl Shape {
         &self.parameters
     }
 
+    /// The item and the length of an array.
+    pub(super) fn as_array(&self) -> Option<(&Shape, usize)> {
+        let ("Array", [item, length]) = (self.name(), self.parameters()) else { return None };
+        Some((item, length.name().parse().ok()?))
+    }
+
     /// Runs `work` with this as the current shape.
     pub(super) fn enter<R>(&self, work: impl FnOnce() -> R) -> R {
         struct Restore(Option<Shape>);

@@ -13,7 +13,7 @@ use crdt::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crdt::tree::Tree;
 use serde::{Serialize, Serializer};
 
-use super::element::{Element, is_element};
+use super::element::{Element, Key, is_element};
 use super::shape::Shape;
 
 /// Lists the types with a check for each of their parameters, and forwards every method to them.
@@ -145,9 +145,9 @@ any_store! {
     TwoPhaseSet: TwoPhaseSet<Element> [is_element],
     LwwSet: LwwSet<Element> [is_element],
     Log: Log<Element> [is_element],
-    LwwMap: LwwMap<Element, Element<1>> [is_element, is_element],
-    OrMap: OrMap<Element, AnyStore> [is_element, is_store],
-    GMap: GMap<Element, AnyStore> [is_element, is_store],
+    LwwMap: LwwMap<Key, Element<1>> [is_element, is_element],
+    OrMap: OrMap<Key, AnyStore> [is_element, is_store],
+    GMap: GMap<Key, AnyStore> [is_element, is_store],
     Tree: Tree<AnyStore> [is_store],
 }
 

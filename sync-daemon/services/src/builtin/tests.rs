@@ -1,5 +1,9 @@
 //! The dynamic types must agree with the real ones.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZero;
+use std::time::Duration;
+
 use crdt::codec::{Decode, Encode};
 use crdt::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
 use crdt::dots::{Cx, DotStore};
@@ -156,5 +160,23 @@ fn a_change_that_does_not_apply_is_explained_and_writes_nothing() {
         let error = change(&mut doc, 0, type_name, Change::Add, &words).unwrap_err().to_string();
         assert!(error.contains("cannot be added again"), "{error}");
         assert_eq!(to_json(&doc).unwrap().unwrap(), "[]");
+    }
+}
+
+#[test]
+fn standard_values_are_ordered_and_shown_as_their_app_sees_them() {
+    state(|s: &mut GSet<(i8, u16, isize)>, i, cx| s.insert((i as i8, 300, -1), cx));
+    state(|s: &mut GSet<Vec<i32>>, i, cx| s.insert(vec![200 - i as i32; i as usize % 3], cx));
+    state(|s: &mut GSet<[[i16; 2]; 1]>, i, cx| s.insert([[200 - i as i16, 1]], cx));
+    state(|s: &mut GSet<BTreeMap<u64, Vec<()>>>, i, cx| s.insert([(i, vec![()])].into(), cx));
+    ops(|i| Insert(BTreeSet::from_iter(word(i).chars())));
+    ops(|i| MaxWrite(Duration::from_millis(i * 7)));
+    ops(|i| LwwWrite((Box::new(i as f32 / 10.0), NonZero::new(i))));
+}
+
+#[test]
+fn a_type_name_cannot_ask_for_unbounded_work() {
+    for value in ["Array<(), 4000000000>", "Array<Array<u8, 0>, 4000000000>", "Vec<((), (), ())>"] {
+        assert!(!is_built_in(&format!("GSet<{value}>")), "{value}");
     }
 }
