@@ -61,6 +61,7 @@ pub use sync_daemon_engine::internal::documents::doc_status::DocStatus;
 pub use sync_daemon_engine::internal::documents::listing::{DocInfo, DocPage, DocQuery};
 pub use sync_daemon_engine::internal::documents::typed::Observer;
 pub use sync_daemon_engine::internal::documents::{Documents, Written};
+pub use sync_daemon_engine::internal::dropped::DroppedCopy;
 use sync_daemon_engine::internal::engine::{Engine, Settings};
 pub use sync_daemon_engine::internal::event::Event;
 pub use sync_daemon_engine::internal::status::{PeerStatus, Phase, Progress};
@@ -190,8 +191,8 @@ impl Client {
     ///
     /// # Errors
     /// [`DroppedEdits`] if edits are lost: the disk was full or has failed, the data directory was removed or replaced,
-    /// or there is none and no linked daemon has confirmed that they are on its disk. It also fails if it learns that an
-    /// edited document has been deleted.
+    /// or there is none and no linked daemon has confirmed that they are on its disk. Without a data directory, it
+    /// also fails if it learns that an edited document has been deleted.
     pub async fn shutdown(&self) -> Result<(), DroppedEdits> {
         self.0.deliver(DELIVER_WITHIN).await;
         self.0.shutdown().await;
