@@ -18,11 +18,13 @@ const QUIET_NAN: f64 = f64::from_bits(0x7ff8_0000_0000_0000);
 /// Lets a register, set, map or log hold a serde type, such as a date or a decimal. It is stored as CBOR.
 ///
 /// Two of these are equal if their bytes are. Maps are sorted, so a `HashMap` has the same bytes everywhere. A
-/// `HashSet` has not, because serde presents it as a list: use a `BTreeSet` where equality matters. The order is that
-/// of `T`, and then that of the bytes, so the decimals `1.0` and `1.00` are two members of a set.
+/// `HashSet` has not, because serde presents it as a list: use a `BTreeSet` where equality matters. The decimals `1.0` and
+/// `1.00` are two members of a set.
 ///
-/// Typed documents record the name `Serde` without `T`. Every replica must be able to deserialize what the others
-/// write, and must order members and keys alike.
+/// They are also ordered by their bytes, and not as `T` is, so that a release which reads a new variant as
+/// `#[serde(other)]` sorts a set alike. For a max or min register, use a number or a `Duration` instead.
+///
+/// Typed documents record the name `Serde` without `T`. Every replica must be able to deserialize what the others write.
 ///
 /// ```
 /// use std::net::Ipv4Addr;
@@ -98,15 +100,15 @@ impl<T> PartialEq for Serde<T> {
 
 impl<T> Eq for Serde<T> {}
 
-impl<T: Ord> PartialOrd for Serde<T> {
+impl<T> PartialOrd for Serde<T> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<T: Ord> Ord for Serde<T> {
+impl<T> Ord for Serde<T> {
     fn cmp(&self, other: &Self) -> Ordering {
-        (&self.value, &self.cbor).cmp(&(&other.value, &other.cbor))
+        self.cbor.cmp(&other.cbor)
     }
 }
 

@@ -187,3 +187,16 @@ fn a_set_orders_floats_totally() {
     let shown: Vec<String> = loaded.value().iter().map(ToString::to_string).collect();
     assert_eq!(shown, ["-1", "-0", "0", "inf", "NaN"]);
 }
+
+#[test]
+fn an_old_app_keeps_serde_members_whose_variants_it_does_not_know() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    enum Old {
+        Violet,
+        #[serde(other)]
+        Unknown,
+    }
+    let new = BTreeSet::from(["Mint", "Teal", "Violet"].map(|name| Serde::new(name.to_owned()).unwrap()));
+    let old = read::<BTreeSet<Serde<Old>>>(&body(&new)).unwrap();
+    assert_eq!(body(&old), body(&new));
+}

@@ -105,6 +105,11 @@ impl<T: Content> Binding<T> {
 
     /// Follows the name until the client stops.
     pub(crate) async fn keep_following(self: Arc<Self>) -> Result<(), PeerError> {
+        let failures = self.documents.keep_publishing_failures(&self.status);
+        tokio::join!(self.follow_name(), failures).0
+    }
+
+    async fn follow_name(&self) -> Result<(), PeerError> {
         loop {
             let id = self.documents.resolve(&self.name).await?;
             match self.refresh().await {

@@ -22,4 +22,7 @@ pub enum HandleError {
     /// There is no content to read, as when the document was deleted before it was opened.
     #[error("the document cannot be read: {0}")]
     Unreadable(String),
+    /// The document has a handle of another type.
+    #[error("the document is already open as another type")]
+    OpenAsOtherType,
 }

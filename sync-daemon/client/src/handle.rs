@@ -1,6 +1,7 @@
 //! [`Handle`]: an open document, as a struct of the app.
 
-use std::sync::Arc;
+use std::any::Any;
+use std::sync::{Arc, Weak};
 
 use crdt::Doc;
 use crdt::doc::Trashed;
@@ -16,7 +17,7 @@ use crate::options::{Content, OpenOptions};
 
 /// An open document, from [`Client::open`](crate::Client::open). It keeps the client running.
 ///
-/// Open a document once and clone the handle, which is cheap: a document records its edits for one undo history only.
+/// Cloning it is cheap. Opening the document again returns a clone, with the first options and one undo history.
 /// If the name is reused after a deletion, the handle goes on with the new document, and an empty undo history.
 ///
 /// Closures run on the client's own tasks, so they should not block.
@@ -45,6 +46,14 @@ impl<T: Content> Handle<T> {
         Ok(Handle(Arc::new(Shared { engine, binding, follower: follower.abort_handle() })))
     }
 
+    pub(crate) fn downgrade(&self) -> Weak<dyn Any + Send + Sync> {
+        Arc::<Shared<T>>::downgrade(&self.0)
+    }
+
+    pub(crate) fn downcast(shared: Arc<dyn Any + Send + Sync>) -> Option<Self> {
+        shared.downcast().ok().map(Handle)
+    }
+
     /// The content, with every update that has returned. After a deletion, it is the last content.
     ///
     /// Any thread can call this. The first call after a change builds the whole `T`, and later ones share it. A field
@@ -54,6 +63,14 @@ impl<T: Content> Handle<T> {
     /// [`HandleError::Value`] for as long as the content does not read as a `T`; [`HandleError::Unreadable`].
     pub fn get(&self) -> Result<Arc<T>, HandleError> {
         self.0.binding.view().get()
+    }
+
+    /// Like [`get`](Self::get), but reads only the part at a JSON pointer. `None` if there is no such part.
+    ///
+    /// # Errors
+    /// Those of [`get`](Self::get).
+    pub fn get_at<P: Content>(&self, path: &str) -> Result<Option<P>, HandleError> {
+        self.0.binding.view().get_at(path)
     }
 
     /// A receiver whose `changed` returns when there is something new to [`get`](Self::get).

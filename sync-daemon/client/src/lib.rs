@@ -43,6 +43,7 @@ mod binding;
 mod error;
 mod handle;
 mod open_as;
+mod open_handles;
 mod options;
 mod view;
 
@@ -51,7 +52,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdt::sync::{DocId, Interest, Role};
+use crdt::sync::{DocId, ForgetError, Interest, Role};
 use crdt::typed::DocType;
 pub use sync_daemon_engine::internal::access::AccessToken;
 pub use sync_daemon_engine::internal::attachments::{Attachment, AttachmentError, Attachments, FileHash};
@@ -75,6 +76,7 @@ pub use sync_daemon_store::internal::version_token::{BadVersionToken, VersionTok
 pub use crate::error::{Abort, HandleError};
 pub use crate::handle::Handle;
 pub use crate::open_as::OpenAs;
+use crate::open_handles::OpenHandles;
 pub use crate::options::{Content, OpenOptions};
 
 /// How long a client waits for a daemon when it is shut down.
@@ -125,7 +127,10 @@ impl ClientConfig {
 /// A running client. Cloning it is cheap, and it stops when the last clone is dropped. Call
 /// [`shutdown`](Self::shutdown) to also wait until all edits are on disk.
 #[derive(Clone, Debug)]
-pub struct Client(Arc<Engine>);
+pub struct Client {
+    engine: Arc<Engine>,
+    handles: Arc<OpenHandles>,
+}
 
 impl Client {
     /// Starts a client on the current Tokio runtime. It can edit before it has connected.
@@ -143,7 +148,7 @@ impl Client {
             dial_backoff_max: config.dial_backoff_max,
             ..Settings::new(&config.name, Role::Client, config.interest)
         };
-        Ok(Client(Arc::new(Engine::start(settings).await?)))
+        Ok(Client { engine: Arc::new(Engine::start(settings).await?), handles: Arc::default() })
     }
 
     /// With [`OpenOptions`], subscribes to a document and returns a [`Handle`], without waiting for the network. The
@@ -153,18 +158,29 @@ impl Client {
     /// [`HandleError::Value`] if the shape does not fit the type or the initial content, and those of
     /// [`Documents::subscribe`] and [`Documents::edit`]. A deleted document gets a handle, whose status says so.
     pub async fn open<O: OpenAs>(&self, doc: &DocId, options: O) -> O::Output {
-        options.open_in(&self.0, doc).await
+        options.open_in(&self.engine, &self.handles, doc).await
+    }
+
+    /// Like [`Documents::forget`].
+    ///
+    /// # Errors
+    /// Those of [`Documents::forget`]. A document is also busy while it has a [`Handle`].
+    pub async fn forget(&self, doc: &DocId) -> Result<(), PeerError> {
+        if self.handles.has(doc).await {
+            return Err(ForgetError::Busy.into());
+        }
+        self.engine.documents_by_name().forget(doc).await
     }
 
     /// Sets the access token for future connections. A daemon closes a connection when its token expires, and
     /// [`Event::TurnedAway`] then tells the app to fetch a new one.
     pub fn set_access_token(&self, token: Option<AccessToken>) {
-        self.0.peers().dialer().set_token(token);
+        self.engine.peers().dialer().set_token(token);
     }
 
     /// The state of the connection to each daemon, with the reason if there is none.
     pub fn peers(&self) -> Vec<PeerStatus> {
-        self.0.peers().statuses()
+        self.engine.peers().statuses()
     }
 
     /// The reason why edits are not being saved to the data directory, if they are not.
@@ -181,7 +197,7 @@ impl Client {
         doc: &DocId,
         read: impl Fn(&T) -> R + Send + Sync + 'static,
     ) -> Observer<R> {
-        self.0.documents_by_name().observe(doc, read).keeping(self.clone())
+        self.engine.documents_by_name().observe(doc, read).keeping(self.clone())
     }
 
     /// Saves all edits and closes the connections. It first waits up to five seconds for a daemon to take the edits,
@@ -194,9 +210,9 @@ impl Client {
     /// or there is none and no linked daemon has confirmed that they are on its disk. Without a data directory, it
     /// also fails if it learns that an edited document has been deleted.
     pub async fn shutdown(&self) -> Result<(), DroppedEdits> {
-        self.0.deliver(DELIVER_WITHIN).await;
-        self.0.shutdown().await;
-        self.0.dropped_edits().map_or(Ok(()), Err)
+        self.engine.deliver(DELIVER_WITHIN).await;
+        self.engine.shutdown().await;
+        self.engine.dropped_edits().map_or(Ok(()), Err)
     }
 }
 
@@ -204,6 +220,6 @@ impl Deref for Client {
     type Target = Documents;
 
     fn deref(&self) -> &Documents {
-        self.0.documents_by_name()
+        self.engine.documents_by_name()
     }
 }

@@ -9,6 +9,7 @@ use sync_daemon_store::internal::error::PeerError;
 
 use crate::error::HandleError;
 use crate::handle::Handle;
+use crate::open_handles::OpenHandles;
 use crate::options::{Content, OpenOptions};
 
 type Opening<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -19,21 +20,36 @@ pub trait OpenAs {
     type Output;
 
     #[doc(hidden)]
-    fn open_in<'a>(self, engine: &'a Arc<Engine>, doc: &'a DocId) -> Opening<'a, Self::Output>;
+    fn open_in<'a>(
+        self,
+        engine: &'a Arc<Engine>,
+        handles: &'a OpenHandles,
+        doc: &'a DocId,
+    ) -> Opening<'a, Self::Output>;
 }
 
 impl<T: Content> OpenAs for OpenOptions<T> {
     type Output = Result<Handle<T>, HandleError>;
 
-    fn open_in<'a>(self, engine: &'a Arc<Engine>, doc: &'a DocId) -> Opening<'a, Self::Output> {
-        Box::pin(Handle::open(Arc::clone(engine), doc, self))
+    fn open_in<'a>(
+        self,
+        engine: &'a Arc<Engine>,
+        handles: &'a OpenHandles,
+        doc: &'a DocId,
+    ) -> Opening<'a, Self::Output> {
+        Box::pin(handles.open(engine, doc, self))
     }
 }
 
 impl OpenAs for Kind {
     type Output = Result<(), PeerError>;
 
-    fn open_in<'a>(self, engine: &'a Arc<Engine>, doc: &'a DocId) -> Opening<'a, Self::Output> {
+    fn open_in<'a>(
+        self,
+        engine: &'a Arc<Engine>,
+        _: &'a OpenHandles,
+        doc: &'a DocId,
+    ) -> Opening<'a, Self::Output> {
         Box::pin(engine.documents_by_name().open(doc, self))
     }
 }

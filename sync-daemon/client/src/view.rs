@@ -42,6 +42,12 @@ impl<T: DeserializeOwned> View<T> {
         Ok(hydrated.clone()?)
     }
 
+    pub(crate) fn get_at<P: DeserializeOwned>(&self, path: &str) -> Result<Option<P>, HandleError> {
+        let state = lock(&self.state);
+        let value = state.value.as_ref().map_err(|reason| HandleError::Unreadable(reason.clone()))?;
+        Ok(value.pointer(path).map(Value::hydrate).transpose()?)
+    }
+
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }

@@ -213,3 +213,39 @@ async fn cost_of_changing_one_card() {
     let large = median_update(1_000).await;
     println!("10 cards: {small:?}, 1,000 cards: {large:?}, ratio: {:.2}", large.div_duration_f64(small));
 }
+
+#[tokio::test]
+async fn two_windows_share_one_handle_which_keeps_its_document() {
+    let client = Client::start(config(None)).await.unwrap();
+    let first = client.open(&note(), OpenOptions::new(Board::default())).await.unwrap();
+    let second = client.open(&note(), OpenOptions::new(Board::default())).await.unwrap();
+    let other = client.open(&note(), OpenOptions::new(serde_json::json!({}))).await;
+    assert!(matches!(other, Err(HandleError::OpenAsOtherType)));
+
+    add_cards(&first, 1).await;
+    assert!(second.undo().await.unwrap());
+    assert!(first.redo().await.unwrap());
+    assert_eq!(second.get_at::<String>("/cards/0/notes").unwrap().as_deref(), Some("tea"));
+    let busy = sync_daemon::PeerError::from(crdt::sync::ForgetError::Busy);
+    assert_eq!(client.forget(&note()).await.unwrap_err().to_string(), busy.to_string());
+}
+
+#[tokio::test]
+async fn the_status_names_a_refused_connection() {
+    let hub =
+        Peer::start(PeerConfig { keys: Some(crate::support::keys()), ..daemon("hub", &[]) }).await.unwrap();
+    let board = open(config(Some(url(&hub)))).await;
+    until_status(&board, |status| status.refusal().is_some()).await;
+}
+
+#[tokio::test]
+async fn the_status_names_a_store_that_has_failed() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = config(None);
+    config.data_dir = Some(dir.path().join("app"));
+    let board = open(config).await;
+    until_status(&board, DocStatus::is_stored).await;
+    std::fs::remove_dir_all(dir.path().join("app")).unwrap();
+    add_cards(&board, 1).await;
+    until_status(&board, |status| status.store_failure().is_some()).await;
+}

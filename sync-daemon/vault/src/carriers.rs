@@ -35,12 +35,12 @@ impl Carriers {
         settings.failover = config.failover;
         settings.credentials = config.credentials.clone();
         settings.data_dir = Some(config.data_dir.join("carriers"));
-        Ok(Carriers {
-            client: Client::start(settings).await?,
-            prefix,
-            members: members?,
-            deletions: deletions?,
-        })
+        let client = Client::start(settings).await?;
+        // The plain document has the unsent work, so the copy of a deleted carrier is of no use.
+        for copy in client.dropped_copies("").await? {
+            client.discard_dropped_copy(&copy.name.parse()?, &copy.id).await?;
+        }
+        Ok(Carriers { client, prefix, members: members?, deletions: deletions? })
     }
 
     pub(crate) fn client(&self) -> &Client {

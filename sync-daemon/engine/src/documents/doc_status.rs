@@ -1,12 +1,20 @@
 //! [`DocStatus`]: where the edits of one document of an app are.
 
+use std::time::Duration;
+
 use crdt::VersionVector;
 use crdt::sync::{Deleted, DocId, Kind};
 use sync_daemon_store::internal::error::PeerError;
+use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
+use tokio::time::MissedTickBehavior;
 
 use super::Documents;
+use crate::event::Event;
 use crate::lane::driver::Driver;
+
+/// How often the store is asked for a failure while a document is not stored.
+const STORE_CHECK: Duration = Duration::from_secs(1);
 
 /// Where the edits of an open document are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +27,14 @@ pub struct DocStatus {
     refusal: Option<String>,
     /// Whether the name is passing to another document. The deletion or refusal of this one is then no failure.
     is_moving: bool,
+    failures: Failures,
+}
+
+/// What keeps all documents of an app from being sent or stored. A lane does not know it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Failures {
+    turned_away: Option<String>,
+    store: Option<String>,
 }
 
 impl DocStatus {
@@ -37,9 +53,15 @@ impl DocStatus {
         self.is_caught_up && !self.is_unsent && !self.is_deleted && self.refusal.is_none()
     }
 
-    /// The reason why the connected daemons do not sync the document, if they do not.
+    /// The reason why the connected daemons do not sync the document, or why a daemon has refused the connection.
     pub fn refusal(&self) -> Option<&str> {
-        self.refusal.as_deref().filter(|_| !self.is_moving)
+        let turned_away = self.failures.turned_away.as_deref().filter(|_| !self.is_caught_up);
+        self.refusal.as_deref().filter(|_| !self.is_moving).or(turned_away)
+    }
+
+    /// The reason why edits are not reaching the data directory, such as a full disk.
+    pub fn store_failure(&self) -> Option<&str> {
+        self.failures.store.as_deref().filter(|_| !self.is_stored)
     }
 
     /// Whether the document is deleted, and its name has not been reused.
@@ -52,7 +74,7 @@ impl DocStatus {
         self.generation
     }
 
-    fn of(driver: &Driver, doc: &DocId, has_store: bool, is_moving: bool) -> Self {
+    fn of(driver: &Driver, doc: &DocId, has_store: bool, is_moving: bool, failures: Failures) -> Self {
         let node = &driver.node;
         let version = node.version(doc).cloned().unwrap_or_default();
         // An app that may only read has initial content too.
@@ -75,6 +97,7 @@ impl DocStatus {
             is_deleted: node.kind(doc) == Some(Kind::DELETED),
             refusal,
             is_moving: is_moving || node.is_name_reused(doc),
+            failures,
         }
     }
 }
@@ -91,8 +114,8 @@ impl Documents {
         // The lane publishes, so that an older status cannot overtake a newer one.
         let publish = move |driver: &mut Driver, _| {
             let is_moving = driver.is_misplaced(&id);
-            let status = DocStatus::of(driver, &id, has_store, is_moving);
             to.send_if_modified(|published| {
+                let status = DocStatus::of(driver, &id, has_store, is_moving, published.failures.clone());
                 let is_news = status.generation >= published.generation && status != *published;
                 if is_news {
                     *published = status;
@@ -102,6 +125,33 @@ impl Documents {
             driver.node.is_name_reused(&id)
         };
         self.with(doc, publish).await
+    }
+
+    /// Publishes why daemons refuse the connection and why the store fails, until the app stops.
+    pub async fn keep_publishing_failures(&self, to: &watch::Sender<DocStatus>) -> Result<(), PeerError> {
+        let mut events = self.events();
+        let mut checks = tokio::time::interval(STORE_CHECK);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut failures = Failures::default();
+        loop {
+            tokio::select! {
+                biased; // deterministic, so that simulations are reproducible
+                _ = checks.tick() => {
+                    let is_stored = to.borrow().is_stored;
+                    failures.store = if is_stored { None } else { self.store().failure().await? };
+                }
+                event = events.recv() => match event {
+                    Ok(Event::TurnedAway { reason, .. }) => failures.turned_away = Some(reason),
+                    Ok(Event::Connected { .. }) => failures.turned_away = None,
+                    Err(RecvError::Closed) => return Err(PeerError::Stopped),
+                    // Each attempt to connect repeats a refusal, so a missed one comes again.
+                    _ => continue,
+                },
+            }
+            to.send_if_modified(|status| {
+                std::mem::replace(&mut status.failures, failures.clone()) != failures
+            });
+        }
     }
 
     /// Publishes each new status of a document, until that has passed its name on.
@@ -116,7 +166,13 @@ impl Documents {
                 let (id, published) = (doc.clone(), to.subscribe());
                 let is_outdated = move |driver: &Driver| {
                     let published = published.borrow();
-                    let status = DocStatus::of(driver, &id, has_store, published.is_moving);
+                    let status = DocStatus::of(
+                        driver,
+                        &id,
+                        has_store,
+                        published.is_moving,
+                        published.failures.clone(),
+                    );
                     status != *published || driver.node.is_name_reused(&id)
                 };
                 self.when(doc, is_outdated).await?;

@@ -1,0 +1,39 @@
+//! [`OpenHandles`]: the documents of a client that have a handle.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use crdt::sync::DocId;
+use sync_daemon_engine::internal::engine::Engine;
+use tokio::sync::Mutex;
+
+use crate::error::HandleError;
+use crate::handle::Handle;
+use crate::options::{Content, OpenOptions};
+
+/// A document has one undo history, so all who open it share one handle.
+#[derive(Debug, Default)]
+pub struct OpenHandles(Mutex<BTreeMap<DocId, Weak<dyn Any + Send + Sync>>>);
+
+impl OpenHandles {
+    pub(crate) async fn open<T: Content>(
+        &self,
+        engine: &Arc<Engine>,
+        name: &DocId,
+        options: OpenOptions<T>,
+    ) -> Result<Handle<T>, HandleError> {
+        let mut handles = self.0.lock().await;
+        if let Some(open) = handles.get(name).and_then(Weak::upgrade) {
+            return Handle::downcast(open).ok_or(HandleError::OpenAsOtherType);
+        }
+        let handle = Handle::open(Arc::clone(engine), name, options).await?;
+        handles.retain(|_, open| open.strong_count() > 0);
+        handles.insert(name.clone(), handle.downgrade());
+        Ok(handle)
+    }
+
+    pub(crate) async fn has(&self, name: &DocId) -> bool {
+        self.0.lock().await.get(name).is_some_and(|open| open.strong_count() > 0)
+    }
+}
