@@ -18,9 +18,12 @@ use miniz_oxide::deflate::core::{
 use zune_inflate::{DeflateDecoder, DeflateOptions};
 
 mod bit_packed;
+pub(crate) mod columns;
 pub(crate) mod damage;
+pub(crate) mod file;
 pub(crate) mod file_block;
 mod huffman;
+pub(crate) mod writers;
 
 /// The highest ratio that deflate can reach. Input that claims more is invalid.
 const MAX_RATIO: usize = 1032;
@@ -58,6 +61,11 @@ impl Compressed {
             [matched, coded].into_iter().flatten().filter(|packed| is_ratio_allowed(packed.len(), len));
         let shortest = std::iter::once(bytes).chain(packed).min_by_key(Vec::len);
         Compressed { len, bytes: shortest.unwrap_or_default() }
+    }
+
+    /// Stores data that would not shrink.
+    pub(crate) fn plain(bytes: Vec<u8>) -> Compressed {
+        Compressed { len: bytes.len(), bytes }
     }
 
     /// Compresses a column of numbers. This is four times as fast as `new`, and the result is as small.

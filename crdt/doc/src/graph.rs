@@ -9,9 +9,11 @@
 // past.rs          what the author of one event had seen
 // horizon.rs       the boundary of garbage collection
 // linear_order.rs  the order of events in files
+// depths.rs        a causal order that later events do not change
 // draw.rs          Graphviz and Mermaid output
 
 mod ancestry;
+mod depths;
 pub(crate) mod derived;
 mod draw;
 mod horizon;
@@ -32,6 +34,7 @@ use crate::compress::Compressed;
 use crate::compress::damage::Damage;
 
 pub(crate) use ancestry::Ancestry;
+pub(crate) use depths::Depths;
 pub(crate) use horizon::Horizon;
 pub(crate) use horizon::Sightings;
 use landmarks::Landmarks;
@@ -344,6 +347,16 @@ impl EventGraph {
             *(if saw { &mut aware } else { &mut unaware }) = middle;
         }
         Span { to: unaware, ..span }
+    }
+
+    /// Whether each of some new runs, which are in causal order, has seen all events here.
+    pub(crate) fn is_seen_by_all(&self, ordered: &[Span], parents: &Parents) -> bool {
+        ordered.iter().all(|run| {
+            let mut named = parents.0.get(&Dot::new(run.replica, run.after + 1)).into_iter().flatten();
+            let follows_new_run = run.after > self.version.get(run.replica)
+                || named.any(|parent| !self.version.contains(*parent));
+            follows_new_run || self.is_seen_by(run, parents)
+        })
     }
 
     /// Offers the current version as a landmark, before events with parents are added.

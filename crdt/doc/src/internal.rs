@@ -4,6 +4,8 @@
 #[doc(no_inline)]
 pub use crate::blocks::{Outline, Runs, Splice};
 #[doc(no_inline)]
+pub use crate::encoding::stored::is_compact;
+#[doc(no_inline)]
 pub use crate::graph::derived::Purpose as DerivedPurpose;
 #[doc(no_inline)]
 pub use crate::hosting::*;

@@ -243,7 +243,8 @@ impl<'a> Merge<'a> {
         }
         if let Some(join) = &join {
             if self.is_reported {
-                self.observers.track_removals(self.state, removals);
+                let is_next = || self.state.graph().is_seen_by_all(ordered, &body.parents);
+                self.observers.track_removals(self.state, removals, &is_next);
             }
             self.state.join_containers(join, removals, &mut written);
         }

@@ -8,6 +8,7 @@
 
 // representation.rs  the forms that a text takes, and the conversions between them
 // core.rs     the CRDT: a sequence and an operation log
+// present.rs  a loaded text that is edited without its past
 // compact/    the forms of short texts and of appended lists
 // sequence/   all characters in order, including tombstones
 // oplog/      the operations of each replica, from which deltas are built
@@ -27,6 +28,7 @@ mod fugue;
 mod gc;
 mod oplog;
 mod patch;
+mod present;
 mod representation;
 mod rope;
 mod sequence;
@@ -48,8 +50,11 @@ use crate::graph::LinearOrder;
 pub(crate) use compact::appended::PLACEHOLDER;
 use compact::{Compact, Either};
 pub use cursor::{Cursor, Side};
+pub(crate) use encoding::histories::{Histories, History};
 use encoding::lazy::LazyText;
 pub(crate) use encoding::lazy::TextSource;
+pub(crate) use encoding::past::Past;
+pub(crate) use encoding::saving::{SavedHistory, Saving};
 pub(crate) use encoding::standalone::{CharacterIds, Standalone};
 pub(crate) use oplog::op::{Op, Ops};
 pub use patch::TextPatch;
@@ -114,10 +119,14 @@ impl Text {
         }
     }
 
-    /// The number of characters of a text that is stored as one string.
+    /// The number of characters in the other representations.
     #[inline(never)]
     fn flat_len(&self) -> usize {
-        self.stored().map_or_else(|| self.flat().map_or(0, |flat| flat.chars), LazyText::len)
+        match &self.0 {
+            Representation::Stored(stored) => stored.len(),
+            Representation::Present(present) => present.text().len(),
+            _ => self.flat().map_or(0, |flat| flat.chars),
+        }
     }
 
     /// Whether there are none.
@@ -218,6 +227,7 @@ impl Text {
         match &self.0 {
             Representation::Stored(stored) => View::default().has_no_pairs(stored.total()),
             Representation::Draft(draft) => draft.view().has_no_pairs(draft.rope().total()),
+            Representation::Present(present) => present.text().has_no_pairs(),
             _ => self.pending().view(self.core()).has_no_pairs(self.core().sequence.total()),
         }
     }
@@ -235,6 +245,7 @@ impl Text {
         match &self.0 {
             Representation::Stored(stored) => stored.extent_to(within),
             Representation::Draft(draft) => draft.view().extent_to(draft.rope(), within),
+            Representation::Present(present) => present.text().extent_to(within),
             _ => self.pending().view(self.core()).extent_to(&self.core().sequence, within),
         }
     }
@@ -252,6 +263,7 @@ impl Text {
         match &self.0 {
             Representation::Stored(stored) => stored.chars_in(unit, n),
             Representation::Draft(draft) => draft.view().find(draft.rope(), unit, n),
+            Representation::Present(present) => present.text().find(unit, n),
             _ => self.pending().view(self.core()).find(&self.core().sequence, unit, n),
         }
     }
@@ -295,7 +307,8 @@ impl Text {
     pub fn chunks_in(&self, range: Range<usize>) -> impl Iterator<Item = &str> {
         let end = range.end.min(self.len());
         let range = range.start.min(end)..end;
-        let pieces = match (self.flat(), &self.0) {
+        let text = if let Representation::Present(present) = &self.0 { present.text() } else { self };
+        let pieces = match (text.flat(), &text.0) {
             (None, Representation::Stored(stored)) => Either::Left(Either::Left(stored.pieces(range))),
             (None, Representation::Draft(draft)) => {
                 Either::Right(Either::Left(draft.view().pieces(draft.rope(), range)))
@@ -380,11 +393,12 @@ impl Text {
     /// assert_eq!(note.position_of(Dot::new(alice, 2)), Some(2));
     /// ```
     pub fn dots(&self) -> impl Iterator<Item = Dot> + '_ {
-        if let Some(compact) = self.compact() {
+        let text = self.for_visible();
+        if let Some(compact) = text.compact() {
             return Either::Left(compact.dots());
         }
-        let core = self.core();
-        Either::Right(self.pending().ids(core).inspect(|_| core.count_step()).map(|id| core.dot(id)))
+        let core = text.core();
+        Either::Right(text.pending().ids(core).inspect(|_| core.count_step()).map(|id| core.dot(id)))
     }
 
     /// Calls `f` with the [`dots`](Self::dots). This is faster than the iterator, as it goes run by run.
@@ -395,51 +409,55 @@ impl Text {
 
     /// The event that inserted the character at `pos`; `None` past the end. `O(log n)`.
     pub fn dot_at(&self, pos: usize) -> Option<Dot> {
-        if let Some(compact) = self.compact() {
+        let text = self.for_visible();
+        if let Some(compact) = text.compact() {
             return compact.dot_at(pos);
         }
-        let core = self.core();
-        self.pending().id_at(core, pos).map(|id| core.dot(id))
+        let core = text.core();
+        text.pending().id_at(core, pos).map(|id| core.dot(id))
     }
 
     /// The position of the character that an event inserted; `None` if it was deleted, or is not in this text. `O(log
     /// n)`.
     pub fn position_of(&self, dot: Dot) -> Option<usize> {
-        self.place_of(dot).and_then(|(pos, visible)| visible.then_some(pos))
+        self.for_visible().place_of(dot).and_then(|(pos, visible)| visible.then_some(pos))
     }
 
     /// The position of a character, or its former position if it was deleted; and whether it is visible.
     pub(crate) fn place_of(&self, dot: Dot) -> Option<(usize, bool)> {
-        if let Some(compact) = self.compact() {
+        let text = self.for_characters([dot.into()]);
+        if let Some(compact) = text.compact() {
             return compact.locate(dot).map(|found| (found.pos, found.is_visible));
         }
-        let core = self.core();
+        let core = text.core();
         core.count_step();
-        self.pending().place_of(core, core.replicas.id(dot)?)
+        text.pending().place_of(core, core.replicas.id(dot)?)
     }
 
     /// How many characters from this one on are known to adjoin, and to be all visible or all deleted. It is at least 1.
     pub(crate) fn run_len(&self, dot: Dot) -> usize {
-        if self.compact().is_some() {
+        let text = self.for_characters([dot.into()]);
+        if text.compact().is_some() {
             return 1;
         }
-        let core = self.core();
-        core.replicas.id(dot).map_or(1, |id| self.pending().run_len(core, id))
+        let core = text.core();
+        core.replicas.id(dot).map_or(1, |id| text.pending().run_len(core, id))
     }
 
     /// The visible characters of a range as runs without anything in between, not even deleted characters.
     pub(crate) fn stretches(&self, range: Range<usize>) -> SmallVec<[Span; 2]> {
-        let core = self.core();
+        let text = self.for_visible();
+        let core = text.core();
         let mut runs: SmallVec<[Span; 2]> = SmallVec::new();
         let mut last = None;
         let mut pos = range.start;
         while pos < range.end {
-            let Some(id) = self.pending().id_at(core, pos) else { break };
+            let Some(id) = text.pending().id_at(core, pos) else { break };
             let rest = range.end - pos;
-            let len = if rest == 1 { 1 } else { self.pending().run_len(core, id).min(rest) };
+            let len = if rest == 1 { 1 } else { text.pending().run_len(core, id).min(rest) };
             let dot = core.dot(id);
             let to = dot.seq + (len as u64 - 1);
-            match runs.last_mut().filter(|_| last.is_some_and(|last| self.pending().adjoin(core, last, id))) {
+            match runs.last_mut().filter(|_| last.is_some_and(|last| text.pending().adjoin(core, last, id))) {
                 Some(run) => run.to = to,
                 None => runs.push(Span { replica: dot.replica, after: dot.seq - 1, to }),
             }
@@ -458,9 +476,11 @@ impl Text {
     /// Whether two characters adjoin, without even a deleted one between them, and the second is numbered after the
     /// first.
     pub(crate) fn adjoin(&self, left: Dot, right: Dot) -> bool {
-        let core = self.core();
+        let text =
+            self.present().filter(|present| present.knows_next(left)).map_or(self, |present| present.text());
+        let core = text.core();
         let ids = core.replicas.id(left).zip(core.replicas.id(right));
-        ids.is_some_and(|(left, right)| self.pending().adjoin(core, left, right))
+        ids.is_some_and(|(left, right)| text.pending().adjoin(core, left, right))
     }
 
     /// The number of runs in which the text and its deleted characters are kept: a measure of its memory.
@@ -474,6 +494,11 @@ impl Text {
 
     /// Like [`insert`](Self::insert), but right after a character that is here, visible or not. Returns the position.
     pub(crate) fn insert_after(&mut self, author: ReplicaId, first: u64, left: Dot, text: &str) -> usize {
+        if let Some(present) = self.present_mut().filter(|present| present.knows_next(left)) {
+            return present
+                .write(Dot::new(author, first), text.chars().count())
+                .insert_after(author, first, left, text);
+        }
         let (core, pending) = self.edit();
         pending.settle(core);
         core.insert_after(Dot::new(author, first), left, text)
@@ -482,6 +507,11 @@ impl Text {
     /// Whether every character in `span` exists in `text` or is in `coming`.
     pub(crate) fn has_all(text: Option<&Text>, span: Span, coming: &DotRanges) -> bool {
         let Some(text) = text else { return coming.contains_span(span) };
+        // A span may start in the file and end among the coming characters.
+        if text.present().is_some_and(|present| present.text().core().has_all(span, coming)) {
+            return true;
+        }
+        let text = text.for_characters([span]);
         match text.compact() {
             Some(compact) => compact.has_all(span, coming),
             None => text.core().has_all(span, coming),
@@ -496,7 +526,7 @@ impl Text {
             Representation::Draft(draft) => draft.has_at_most_edits(most),
             Representation::Materialized(materialized) => materialized.core.log.is_of(most),
             Representation::Packed(packed) => packed.entries().nth(most).is_none(),
-            Representation::Stored(_) => false,
+            Representation::Stored(_) | Representation::Present(_) => false,
         }
     }
 
@@ -504,23 +534,25 @@ impl Text {
     pub(crate) fn touches(&self, spans: &[Span]) -> bool {
         const FEW_SPANS: usize = 64;
         // A text from a file contains no later events; an edit would have changed it into another kind.
-        if self.stored().is_some_and(|stored| !spans.iter().any(|span| stored.has_some_of(span))) {
+        if self.stored().is_some_and(|stored| !stored.has_some_of(spans)) {
             return false;
         }
         // Otherwise a delta would try each of its writers on each of its texts.
         let narrowed = (spans.len() > FEW_SPANS).then(|| self.spans_of_authors(spans));
         let spans = narrowed.as_deref().unwrap_or(spans);
-        match self.compact() {
+        let text = self.for_events(spans);
+        match text.compact() {
             Some(compact) => compact.touches(spans),
-            None => spans.iter().any(|span| self.core().touches(*span)),
+            None => spans.iter().any(|span| text.core().touches(*span)),
         }
     }
 
     /// The operations among these events, by number.
     pub(crate) fn ops(&self, span: Span) -> impl Iterator<Item = (Dot, Op<'_>)> {
-        match self.compact() {
+        let text = self.for_events(&[span]);
+        match text.compact() {
             Some(compact) => Either::Left(compact.ops(span)),
-            None => Either::Right(self.core().ops(span)),
+            None => Either::Right(text.core().ops(span)),
         }
     }
 
@@ -534,7 +566,7 @@ impl Text {
     /// Those of the sorted `spans` whose replicas have written here.
     pub(crate) fn spans_of_authors(&self, spans: &[Span]) -> Vec<Span> {
         let mut found: Vec<Span> = Vec::new();
-        for author in self.sorted_authors() {
+        for author in self.for_events(spans).sorted_authors() {
             let first = spans.partition_point(|span| span.replica < author);
             found.extend(spans.iter().skip(first).take_while(|span| span.replica == author));
         }
@@ -577,9 +609,10 @@ impl Text {
 
     /// Writes the operations among these events, by replica and number.
     pub(crate) fn encode(&self, spans: &[Span], w: &mut Writer) {
-        match self.compact() {
+        let text = self.for_events(spans);
+        match text.compact() {
             Some(compact) => compact.encode(spans, w),
-            None => self.core().encode(spans, w),
+            None => text.core().encode(spans, w),
         }
     }
 

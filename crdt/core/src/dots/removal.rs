@@ -316,6 +316,35 @@ impl RemovalLog {
     }
 }
 
+/// For files with an encoding of their own.
+#[doc(hidden)]
+impl RemovalLog {
+    /// Each event with what it removed, and with the events whose entries it replaces unless those are the same.
+    pub fn listed(&self) -> impl Iterator<Item = (Dot, &DotRanges, Option<&DotRanges>)> {
+        self.entries.iter().map(|(by, removal)| (*by, &removal.removed, removal.replaces.as_deref()))
+    }
+
+    /// Checks what [`listed`](Self::listed) has returned, which must still be sorted.
+    pub fn from_listed(listed: Vec<(Dot, DotRanges, Option<DotRanges>)>) -> Result<Self, DecodeError> {
+        let invalid = |what| Err(DecodeError::Invalid { at: 0, what });
+        let mut entries = Vec::with_capacity(listed.len());
+        for (by, removed, replaces) in listed {
+            if removed.is_empty() || replaces.as_ref() == Some(&removed) {
+                return invalid("a removal is empty or not in its shortest form");
+            }
+            if !replaces.iter().flat_map(DotRanges::iter_ranges).all(|span| removed.contains_span(span)) {
+                return invalid("a removal replaces events that it does not remove");
+            }
+            entries.push((by, Removal { removed, replaces: replaces.map(Box::new) }));
+        }
+        let log = Self::from_entries(SortedMap::from_sorted(entries));
+        if log.entries.keys().any(|by| log.replaced().contains(*by)) {
+            return invalid("a removal is listed although another replaces it");
+        }
+        Ok(log)
+    }
+}
+
 /// How a log is written whose events are not said, since most differences are of one edit, which ended something.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[doc(hidden)]

@@ -440,7 +440,7 @@ fn restore_element(
         // Once the place has expired, others may drop the texts of the element. They never do in a document with moves.
         let is_kept = |order: &Text| {
             order.place_of(slot).is_some()
-                && (state.nodes().has_moves() || !is_expired(state.removals(), order, slot))
+                && (state.nodes().has_moves() || !is_expired(state.lazy_removals(), order, slot))
         };
         if ids.is_rebase() || !order.is_some_and(is_kept) {
             placeholder = Some(list.insert_at(spot, holds));

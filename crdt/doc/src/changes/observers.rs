@@ -185,10 +185,16 @@ impl Observers {
         self.recorder = self.wants_merges().then(|| Box::new(Recorder::of_replacement(state, snapshot)));
     }
 
-    /// Records which dots become contested when `incoming` is merged into the `local` removal log.
-    pub(crate) fn track_removals(&mut self, state: &State, incoming: &RemovalLog) {
+    /// Records which dots become contested when `incoming` is merged into the removal log. `is_next` says whether its
+    /// authors had seen all events here.
+    pub(crate) fn track_removals(
+        &mut self,
+        state: &State,
+        incoming: &RemovalLog,
+        is_next: &dyn Fn() -> bool,
+    ) {
         match &mut self.recorder {
-            Some(recorder) => recorder.set_contested(self.contested.added_by(state.removals(), incoming)),
+            Some(recorder) => recorder.set_contested(self.contested.added_by(state, incoming, is_next)),
             None => self.contested = Contested::default(),
         }
     }

@@ -8,7 +8,14 @@
 //!
 //! A block has its own replica table, so its bytes stay valid whatever happens to the rest of the document. It lists
 //! the events whose effects it holds, so a delta finds the blocks that it needs without decoding the others.
+//!
+//! In a compact file, the [table](super::writers) refers to the version of the file, and a block may list no events:
+//!
+//! ```text
+//! block = bytes(table)  bytes(packed events  packed body  packed*)  2 × count + is_quick  block*
+//! ```
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
@@ -18,9 +25,31 @@ use crdt_core::{Dot, ReplicaId, Span};
 
 use crate::compress::Compressed;
 use crate::compress::damage::Damage;
+use crate::compress::writers::{AllWriters, Numbering, Writers};
 
 /// Each level of a document can add a level of blocks, and a file adds a few of its own.
 const MAX_DEPTH: usize = Reader::MAX_DEPTH + 4;
+
+/// How a document is saved in blocks. A block has the first mode that could have written it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum SaveMode {
+    /// Formats 10 and 11.
+    Indexed,
+    /// A compact file with equal bytes for equal documents.
+    Canonical,
+    /// A compact file that copies the pasts of texts, and appends to them.
+    Quick,
+}
+
+impl SaveMode {
+    pub(crate) fn is_compact(self) -> bool {
+        self != SaveMode::Indexed
+    }
+
+    pub(crate) fn can_copy(self, block: &FileBlock) -> bool {
+        block.is_compact() == self.is_compact() && block.0.mode <= self
+    }
+}
 
 /// Encoded content, and the blocks to which it refers. A clone shares the bytes.
 #[derive(Clone, Debug)]
@@ -28,6 +57,10 @@ pub(crate) struct FileBlock(Arc<Parts>);
 
 #[derive(Debug)]
 struct Parts {
+    mode: SaveMode,
+    is_row: bool,
+    /// The table, if it is not the start of `own`.
+    writers: Option<Writers>,
     own: Box<[u8]>,
     nested: Vec<FileBlock>,
 }
@@ -39,19 +72,71 @@ impl FileBlock {
         self.0.nested.iter().for_each(|nested| nested.encode(w));
     }
 
-    /// Takes a block from `r`, without looking into it.
-    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<FileBlock, DecodeError> {
-        FileBlock::decode_at(0, r)
+    /// Writes the block to a compact file.
+    pub(crate) fn encode_compact(
+        &self,
+        numbering: &mut Numbering<'_>,
+        damage: Option<&Damage>,
+        w: &mut Writer,
+    ) {
+        let Parts { mode, writers, own, nested, .. } = &*self.0;
+        let table = writers.as_ref().map_or(Ok(Vec::new()), |writers| numbering.encode(writers));
+        if let (Err(error), Some(damage)) = (&table, damage) {
+            damage.record(error.clone(), &|w| self.encode(w));
+        }
+        w.bytes(&table.unwrap_or_default());
+        w.bytes(own);
+        w.u64((nested.len() as u64) << 1 | u64::from(*mode == SaveMode::Quick));
+        for block in nested {
+            block.encode_compact(numbering, damage, w);
+        }
     }
 
-    fn decode_at(depth: usize, r: &mut Reader<'_>) -> Result<FileBlock, DecodeError> {
+    /// Takes a block from `r`, without looking into it. A compact file passes its writers.
+    pub(crate) fn decode(r: &mut Reader<'_>, all: Option<&AllWriters>) -> Result<FileBlock, DecodeError> {
+        FileBlock::decode_at(0, r, all)
+    }
+
+    fn decode_at(
+        depth: usize,
+        r: &mut Reader<'_>,
+        all: Option<&AllWriters>,
+    ) -> Result<FileBlock, DecodeError> {
         if depth > MAX_DEPTH {
             return Err(r.limit("levels of nested blocks"));
         }
+        let writers = all.map(|all| Writers::decode(r, all)).transpose()?;
         let own = r.bytes()?.into();
-        let nested =
-            (0..r.count(2)?).map(|_| FileBlock::decode_at(depth + 1, r)).collect::<Result<_, _>>()?;
-        Ok(FileBlock(Arc::new(Parts { own, nested })))
+        let (mode, count) = match (all, r.u64()?) {
+            (None, count) => (SaveMode::Indexed, count),
+            (Some(_), head) if head & 1 == 0 => (SaveMode::Canonical, head >> 1),
+            (Some(_), head) => (SaveMode::Quick, head >> 1),
+        };
+        let nested = (0..count).map(|_| FileBlock::decode_at(depth + 1, r, all)).collect::<Result<_, _>>()?;
+        Ok(FileBlock(Arc::new(Parts { mode, is_row: false, writers, own, nested })))
+    }
+
+    pub(crate) fn is_compact(&self) -> bool {
+        self.0.mode.is_compact()
+    }
+
+    /// Whether it was [taken](BlockReader::take_row) out of another block. It then does not list its events.
+    pub(crate) fn is_row(&self) -> bool {
+        self.0.is_row
+    }
+
+    pub(crate) fn nested(&self) -> &[FileBlock] {
+        &self.0.nested
+    }
+
+    /// Its stored size, without the nested blocks.
+    pub(crate) fn own_len(&self) -> usize {
+        self.0.own.len()
+    }
+
+    /// `own` is at its start, and is then at the list of events.
+    fn table(&self, own: &mut Reader<'_>) -> Result<Vec<ReplicaId>, DecodeError> {
+        self.0.writers.as_ref().map_or_else(|| read_table(own), Writers::ids)
     }
 
     /// Decompresses the body, and calls `read`, which must consume all of the block.
@@ -60,11 +145,12 @@ impl FileBlock {
         read: impl FnOnce(&mut BlockReader<'_>) -> Result<T, DecodeError>,
     ) -> Result<T, DecodeError> {
         let mut rest = Reader::new(&self.0.own, &[]);
-        let table = read_table(&mut rest)?;
+        let table = self.table(&mut rest)?;
         Compressed::skip(&mut rest)?;
         let body = Compressed::read(&mut rest)?;
         let body = Reader::new(&body, &table).in_compact();
-        let mut reader = BlockReader { body, rest, nested: self.0.nested.iter() };
+        let mut reader =
+            BlockReader { rest, table: &table, nested: self.0.nested.iter(), ..BlockReader::of(body) };
         let value = read(&mut reader)?;
         if reader.nested.len() > 0 {
             return Err(reader.body.invalid("nothing refers to a nested block"));
@@ -75,7 +161,7 @@ impl FileBlock {
     /// The decompressed size of this block and those nested in it.
     pub(crate) fn unpacked_len(&self) -> Result<usize, DecodeError> {
         let mut r = Reader::new(&self.0.own, &[]);
-        read_table(&mut r)?;
+        self.table(&mut r)?;
         let own = Compressed::unpacked_len(&mut r)?;
         self.0.nested.iter().try_fold(own, |len, nested| Ok(len.saturating_add(nested.unpacked_len()?)))
     }
@@ -96,8 +182,11 @@ impl FileBlock {
 
     fn own_spans(&self, one_byte_each: bool, f: &mut dyn FnMut(Span)) -> Result<(), DecodeError> {
         let mut rest = Reader::new(&self.0.own, &[]);
-        let table = read_table(&mut rest)?;
+        let table = self.table(&mut rest)?;
         let events = Compressed::read(&mut rest)?;
+        if events.is_empty() && self.is_compact() {
+            return Ok(());
+        }
         let (mut r, mut room) = (Reader::new(&events, &[]), Compressed::unpacked_len(&mut rest)? as u64);
         for replica in table {
             let mut end = 0_u64;
@@ -127,13 +216,44 @@ pub(crate) struct BlockReader<'a> {
     pub(crate) body: Reader<'a>,
     /// The compressed sections after the body.
     pub(crate) rest: Reader<'a>,
+    table: &'a [ReplicaId],
+    /// The copy of the table that its rows share.
+    shared_table: OnceCell<Arc<[ReplicaId]>>,
     nested: std::slice::Iter<'a, FileBlock>,
 }
 
 impl<'a> BlockReader<'a> {
     /// Reads a body that is not in a block.
     pub(crate) fn of(body: Reader<'a>) -> Self {
-        BlockReader { body, rest: Reader::new(&[], &[]), nested: [].iter() }
+        BlockReader {
+            body,
+            rest: Reader::new(&[], &[]),
+            table: &[],
+            shared_table: OnceCell::new(),
+            nested: [].iter(),
+        }
+    }
+
+    pub(crate) fn table(&self) -> &'a [ReplicaId] {
+        self.table
+    }
+
+    /// Makes a block of the next bytes of the body and the next nested blocks.
+    pub(crate) fn take_row(&mut self, bytes: usize, nested: usize) -> Result<FileBlock, DecodeError> {
+        let body = self.body.raw(bytes)?;
+        // The list of events is empty, and the body is not compressed.
+        let mut own = Writer::with_capacity(bytes + 12);
+        Compressed::default().encode(&mut own);
+        own.u64(bytes as u64);
+        own.bytes(body);
+        let table = Arc::clone(self.shared_table.get_or_init(|| self.table.into()));
+        Ok(FileBlock(Arc::new(Parts {
+            mode: SaveMode::Canonical,
+            is_row: true,
+            writers: Some(Writers::Ids(table)),
+            own: own.into_body().into(),
+            nested: (0..nested).map(|_| self.nested()).collect::<Result<_, _>>()?,
+        })))
     }
 
     /// The next nested block.
@@ -148,6 +268,8 @@ pub(crate) struct BlockWriter {
     pub(crate) body: Writer,
     /// The compressed sections after the body.
     pub(crate) rest: Writer,
+    mode: SaveMode,
+    is_canonical: bool,
     events: Vec<Span>,
     nested: Vec<FileBlock>,
 }
@@ -159,7 +281,31 @@ impl BlockWriter {
 
     /// Continues a body.
     pub(crate) fn after(body: Writer) -> Self {
-        BlockWriter { body, rest: Writer::new(), events: Vec::new(), nested: Vec::new() }
+        BlockWriter {
+            body,
+            rest: Writer::new(),
+            mode: SaveMode::Indexed,
+            is_canonical: true,
+            events: Vec::new(),
+            nested: Vec::new(),
+        }
+    }
+
+    pub(crate) fn in_mode(self, mode: SaveMode) -> Self {
+        BlockWriter { mode, ..self }
+    }
+
+    pub(crate) fn mode(&self) -> SaveMode {
+        self.mode
+    }
+
+    /// Records that an equal document could have other bytes here.
+    pub(crate) fn note_not_canonical(&mut self) {
+        self.is_canonical = false;
+    }
+
+    pub(crate) fn nested_len(&self) -> usize {
+        self.nested.len()
     }
 
     /// Records that the block holds the effects of these events. The body must name their replica.
@@ -169,19 +315,26 @@ impl BlockWriter {
     }
 
     pub(crate) fn nest(&mut self, block: FileBlock) {
+        self.is_canonical &= block.0.mode != SaveMode::Quick;
         self.nested.push(block);
     }
 
     pub(crate) fn finish(self) -> FileBlock {
-        let BlockWriter { body, rest, events, nested } = self;
+        let BlockWriter { body, rest, mode, is_canonical, events, nested } = self;
         let (body, table) = body.into_parts();
         let mut w = Writer::new();
-        w.u64(table.len() as u64);
-        table.iter().for_each(|id| w.raw(id.as_bytes()));
-        Compressed::numbers(encode_events(events, &table)).encode(&mut w);
+        if !mode.is_compact() {
+            w.u64(table.len() as u64);
+            table.iter().for_each(|id| w.raw(id.as_bytes()));
+        }
+        let events =
+            if events.is_empty() && mode.is_compact() { Vec::new() } else { encode_events(events, &table) };
+        Compressed::numbers(events).encode(&mut w);
         Compressed::new(body).encode(&mut w);
         w.raw(&rest.into_body());
-        FileBlock(Arc::new(Parts { own: w.into_body().into(), nested }))
+        let mode = if is_canonical { mode.min(SaveMode::Canonical) } else { mode };
+        let writers = mode.is_compact().then(|| Writers::Ids(table.into()));
+        FileBlock(Arc::new(Parts { mode, is_row: false, writers, own: w.into_body().into(), nested }))
     }
 }
 

@@ -14,8 +14,9 @@ use crdt_core::{ApplyError, ReplicaId, Span};
 
 use super::indexed::{self, Flags, Indexed};
 use super::sections::{Form, decode_sections, encode_sections};
+use crate::compress::Compressed;
 use crate::compress::damage::Damaged;
-use crate::compress::{Compressed, is_ratio_allowed};
+use crate::compress::file_block::SaveMode;
 use crate::state::State;
 
 const MAGIC: &[u8; 4] = b"CRDT";
@@ -36,14 +37,16 @@ const EXPIRED: u8 = 8;
 const INDEXED: u8 = 10;
 /// The same for a document with moves, so that earlier readers report a later version and not an unknown flag.
 const INDEXED_WITH_MOVES: u8 = 11;
+/// An indexed document whose past is apart from its present.
+const COMPACT: u8 = 12;
 /// A shallow document's state of at least this many bytes favours load time over size: it is compressed only
 /// if that halves it.
 const LONG: usize = 32 * 1024;
 
 /// Encodes a file in blocks. `history` has the batches of steps, if the document keeps them.
-pub(crate) fn encode_indexed(state: &State, history: Option<&[Compressed]>) -> Vec<u8> {
+pub(crate) fn encode_indexed(state: &State, history: Option<&[Compressed]>, mode: SaveMode) -> Vec<u8> {
     let events = state.graph().remembered();
-    let (flags, content) = indexed::encode(state, history, &events);
+    let (flags, content) = indexed::encode(state, history, &events, mode);
     let mut w = Writer::with_capacity(content.len() + 20 * events.len() + 10);
     w.u8(flags.byte());
     write_version(&events, flags.is_shallow(), &mut w);
@@ -52,7 +55,13 @@ pub(crate) fn encode_indexed(state: &State, history: Option<&[Compressed]>) -> V
 }
 
 fn indexed_format(flags: Flags) -> u8 {
-    if flags.has_moves() { INDEXED_WITH_MOVES } else { INDEXED }
+    if flags.is_compact() {
+        COMPACT
+    } else if flags.has_moves() {
+        INDEXED_WITH_MOVES
+    } else {
+        INDEXED
+    }
 }
 
 /// Encodes a file without a kept history, in the formats that every release reads.
@@ -96,7 +105,7 @@ pub(crate) fn decode_file(
     author: ReplicaId,
     decoding: Decoding,
 ) -> Result<Indexed, ApplyError> {
-    let (format, content) = unseal(MAGIC, PLAIN..=INDEXED_WITH_MOVES, bytes)?;
+    let (format, content) = unseal(MAGIC, PLAIN..=COMPACT, bytes)?;
     let mut r = Reader::new(content, &[]);
     if format >= INDEXED {
         let flags = Flags::read(&mut r)?;
@@ -107,11 +116,7 @@ pub(crate) fn decode_file(
         if decoding == Decoding::Lazy {
             return indexed::decode(author, flags, events, &mut r);
         }
-        // All blocks together may be compressed no more than a single section.
-        if !is_ratio_allowed(r.remaining(), indexed::unpacked_len(flags, r.clone())?) {
-            return Err(r.limit("compression ratio of the blocks").into());
-        }
-        let Indexed { state, history } = indexed::decode(author, flags, events, &mut r)?;
+        let Indexed { state, history } = indexed::decode_bounded(author, flags, events, &mut r)?;
         // The unindexed form has no directories that could be wrong, and its decoder compares the blocks with each other.
         let unindexed = encode_unindexed(&state);
         state.check().map_err(|Damaged(error)| error)?;

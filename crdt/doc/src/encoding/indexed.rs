@@ -5,6 +5,9 @@
 //! body    = heads: count dot*   children   directory of the texts   marked texts: count path*
 //! ```
 //!
+//! A *compact* file has the same structure, with a block for the removals. Its blocks refer to the version for their
+//! writers, and keep the pasts of texts apart from what they show.
+//!
 //! Loading checks the version and this one body. Everything else is checked when it is first decoded.
 
 use std::sync::{Arc, OnceLock};
@@ -14,20 +17,24 @@ use crdt_core::{ApplyError, ReplicaId, Span, VersionVector};
 
 use super::delta::{decode_dots, encode_dots};
 use super::sections::{check_heads, encode_graph, read_horizon};
-use crate::compress::Compressed;
 use crate::compress::damage::Damage;
-use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock};
+use crate::compress::file::File;
+use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock, SaveMode};
+use crate::compress::writers::{AllWriters, Numbering};
+use crate::compress::{Compressed, is_ratio_allowed};
 use crate::graph::{EventGraph, StoredGraph};
 use crate::state::State;
 use crate::state::gc::anchors;
 use crate::state::marks::Indexes;
-use crate::state::nodes::{File, Nodes, Origin};
+use crate::state::nodes::{Nodes, Origin};
 use crate::state::path::Path;
 use crate::state::removals::Removals;
-use crate::text::small;
+use crate::text::{Saving, small};
 
 /// A document with fewer events loads and saves quickly without an index.
 const MIN_EVENTS: u64 = small(1024, 8) as u64;
+/// A document with fewer events has little past, so `save` keeps it in a format that more releases read.
+const MIN_AGED_EVENTS: u64 = 16_384;
 
 /// Says which optional parts the content has.
 #[derive(Clone, Copy, Debug)]
@@ -39,9 +46,10 @@ impl Flags {
     const DAMAGED: u8 = 4;
     /// Makes a reader that predates moves refuse the content at once. It might never decode the block that has them.
     const MOVES: u8 = 8;
+    const COMPACT: u8 = 16;
 
     pub(super) fn read(r: &mut Reader<'_>) -> Result<Flags, DecodeError> {
-        let flags = Some(r.u8()?).filter(|flags| *flags < 2 * Flags::MOVES);
+        let flags = Some(r.u8()?).filter(|flags| *flags < 2 * Flags::COMPACT);
         flags.map(Flags).ok_or_else(|| r.invalid("unknown flags in the file"))
     }
 
@@ -55,6 +63,15 @@ impl Flags {
 
     pub(super) fn has_moves(self) -> bool {
         self.0 & Flags::MOVES != 0
+    }
+
+    pub(super) fn is_compact(self) -> bool {
+        self.0 & Flags::COMPACT != 0
+    }
+
+    /// The writers to which the blocks of a compact file refer.
+    fn writers(self, events: &[Span]) -> Option<AllWriters> {
+        self.is_compact().then(|| events.iter().map(|span| span.replica).collect())
     }
 
     pub(super) fn is_damaged(self) -> bool {
@@ -78,13 +95,30 @@ pub(crate) fn is_worthwhile(state: &State, keeps_history: bool) -> bool {
             || !state.lazy_removals().is_empty()
             || state.texts().paths().nth(1).is_some()
     };
-    state.version().total() >= MIN_EVENTS && has_parts()
+    is_large(state) && has_parts()
+}
+
+pub(crate) fn is_large(state: &State) -> bool {
+    state.version().total() >= MIN_EVENTS
+}
+
+/// The best mode that gives equal bytes for equal documents.
+pub(crate) fn canonical_mode(state: &State) -> SaveMode {
+    if state.version().total() >= MIN_AGED_EVENTS { SaveMode::Canonical } else { SaveMode::Indexed }
 }
 
 /// Encodes what follows the version. `events` are those that are not garbage-collected.
-pub(super) fn encode(state: &State, history: Option<&[Compressed]>, events: &[Span]) -> (Flags, Vec<u8>) {
+pub(super) fn encode(
+    state: &State,
+    history: Option<&[Compressed]>,
+    events: &[Span],
+    mode: SaveMode,
+) -> (Flags, Vec<u8>) {
     let (mut flags, mut w) = (if state.forgotten().is_empty() { 0 } else { Flags::SHALLOW }, Writer::new());
-    encode_state(state, events, &mut w);
+    encode_state(state, events, mode, &mut w);
+    if mode.is_compact() {
+        flags |= Flags::COMPACT;
+    }
     if state.nodes().has_moves() {
         flags |= Flags::MOVES;
     }
@@ -101,22 +135,43 @@ pub(super) fn encode(state: &State, history: Option<&[Compressed]>, events: &[Sp
     (Flags(flags), w.into_body())
 }
 
-fn encode_state(state: &State, events: &[Span], w: &mut Writer) {
+fn encode_state(state: &State, events: &[Span], mode: SaveMode, w: &mut Writer) {
     let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
     match state.graph().stored_parents() {
         Some(stored) => stored.encode(w),
         None => encode_graph(state.graph(), events, state.graph().all_parents()).encode(w),
     }
-    state.lazy_removals().save(&replicas).encode(w);
 
-    let mut out = BlockWriter::new();
+    let mut out = BlockWriter::new().in_mode(mode);
     encode_dots(state.graph().heads(), &mut out.body);
-    state
-        .nodes()
-        .save(&mut out, &|path, text| text.standalone(state.forgotten(), &|| anchors(state.root(), path)));
+    let saving = Saving::new(mode, state.graph());
+    state.nodes().save(&mut out, &|path, text| saving.history(text, &|| anchors(state.root(), path)));
     out.body.u64(state.marked_texts().count() as u64);
     state.marked_texts().for_each(|path| path.encode(&mut out.body));
-    out.finish().encode(w);
+
+    if mode.is_compact() {
+        let mut numbering = Numbering::new(&replicas);
+        for block in [state.lazy_removals().save_compact(state.version()), out.finish()] {
+            block.encode_compact(&mut numbering, state.damage(), w);
+        }
+    } else {
+        state.lazy_removals().save(&replicas).encode(w);
+        out.finish().encode(w);
+    }
+}
+
+enum StoredRemovals {
+    Whole(Compressed),
+    Blocks(FileBlock),
+}
+
+impl StoredRemovals {
+    fn decode(r: &mut Reader<'_>, writers: Option<&AllWriters>) -> Result<Self, DecodeError> {
+        match writers {
+            Some(_) => FileBlock::decode(r, writers).map(StoredRemovals::Blocks),
+            None => Compressed::decode(r).map(StoredRemovals::Whole),
+        }
+    }
 }
 
 fn read_history(flags: Flags, r: &mut Reader<'_>) -> Result<Option<Vec<Compressed>>, DecodeError> {
@@ -125,9 +180,14 @@ fn read_history(flags: Flags, r: &mut Reader<'_>) -> Result<Option<Vec<Compresse
 }
 
 /// The decompressed size of all blocks and steps. `r` is after the version.
-pub(super) fn unpacked_len(flags: Flags, mut r: Reader<'_>) -> Result<usize, DecodeError> {
-    Compressed::skip(&mut r).and(Compressed::skip(&mut r))?;
-    let blocks = FileBlock::decode(&mut r)?.unpacked_len()?;
+pub(super) fn unpacked_len(flags: Flags, events: &[Span], mut r: Reader<'_>) -> Result<usize, DecodeError> {
+    let writers = flags.writers(events);
+    Compressed::skip(&mut r)?;
+    let removals = match StoredRemovals::decode(&mut r, writers.as_ref())? {
+        StoredRemovals::Whole(_) => 0,
+        StoredRemovals::Blocks(directory) => directory.unpacked_len()?,
+    };
+    let blocks = FileBlock::decode(&mut r, writers.as_ref())?.unpacked_len()?.saturating_add(removals);
     Ok(read_history(flags, &mut r)?.iter().flatten().map(Compressed::len).fold(blocks, usize::saturating_add))
 }
 
@@ -139,7 +199,10 @@ pub(super) fn decode(
     r: &mut Reader<'_>,
 ) -> Result<Indexed, ApplyError> {
     let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
-    let (graph, removals, block) = (Compressed::decode(r)?, Compressed::decode(r)?, FileBlock::decode(r)?);
+    let writers = flags.writers(&events);
+    let graph = Compressed::decode(r)?;
+    let removals = StoredRemovals::decode(r, writers.as_ref())?;
+    let block = FileBlock::decode(r, writers.as_ref())?;
     let history = read_history(flags, r)?;
     let damage = if flags.is_damaged() { Damage::load(r)? } else { Damage::none(version.clone()) };
     r.end()?;
@@ -152,13 +215,29 @@ pub(super) fn decode(
     })?;
     check_heads(&version, &heads)?;
     let stored = Arc::new(StoredGraph::new(events, graph, damage.clone()));
-    let (graph, removals) =
-        (EventGraph::restored(version, heads, stored, horizon), Removals::load(removals, &file));
+    let graph = EventGraph::restored(version, heads, stored, horizon);
+    let removals = match removals {
+        StoredRemovals::Whole(log) => Removals::load(log, &file),
+        StoredRemovals::Blocks(directory) => Removals::load_compact(&directory, &file)?,
+    };
     let state = State::restored(author, graph, nodes, removals, marks, Some(damage));
     if state.nodes().has_moves() && !flags.has_moves() {
         return Err(r.invalid("the document has moves, but its flags do not say so").into());
     }
     Ok(Indexed { state, history })
+}
+
+/// Like [`decode`], for a caller that will decode all blocks. Together they may be compressed no more than a single section.
+pub(super) fn decode_bounded(
+    author: ReplicaId,
+    flags: Flags,
+    events: Vec<Span>,
+    r: &mut Reader<'_>,
+) -> Result<Indexed, ApplyError> {
+    if !is_ratio_allowed(r.remaining(), unpacked_len(flags, &events, r.clone())?) {
+        return Err(r.limit("compression ratio of the blocks").into());
+    }
+    decode(author, flags, events, r)
 }
 
 fn read_marked(r: &mut BlockReader<'_>) -> Result<Indexes, DecodeError> {

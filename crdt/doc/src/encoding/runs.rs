@@ -16,8 +16,9 @@ use crdt_core::{Delta, Dot, VersionVector};
 use super::delta::{StateDelta, decode_dots, encode_dots, find_state};
 use super::history::without_history;
 use crate::compress::damage::Damage;
+use crate::compress::file::File;
 use crate::compress::file_block::{BlockReader, BlockWriter};
-use crate::state::nodes::{File, Origin, Table};
+use crate::state::nodes::{Origin, Table};
 use crate::state::path::Key;
 
 /// The first byte of such a body. No other body starts with it.

@@ -1,5 +1,7 @@
 //! [`LinearOrder`]: all events of a document in one causal order, in which files store text operations.
 
+use std::sync::OnceLock;
+
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
@@ -14,22 +16,29 @@ pub(crate) type Turn = (u64, Span);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinearOrder {
     all: Vec<Turn>,
-    /// The turns of each replica, as indices into `all`.
-    of: SortedMap<ReplicaId, Vec<u32>>,
+    /// The turns of each replica, as indices into `all`. Only encoding needs them.
+    of: OnceLock<SortedMap<ReplicaId, Vec<u32>>>,
 }
 
 impl LinearOrder {
     /// The spans of each replica ascend.
     pub(crate) fn new(order: Vec<Span>) -> LinearOrder {
-        let mut of: SortedMap<ReplicaId, Vec<u32>> = SortedMap::new();
         let mut before = 0;
-        let turn = |(n, span): (u32, Span)| {
-            of.entry(span.replica).or_default().push(n);
+        let turn = |span: Span| {
             before += span.len();
             (before - span.len(), span)
         };
-        let all = (0..).zip(order).map(turn).collect();
-        LinearOrder { all, of }
+        LinearOrder { all: order.into_iter().map(turn).collect(), of: OnceLock::new() }
+    }
+
+    fn by_replica(&self) -> &SortedMap<ReplicaId, Vec<u32>> {
+        self.of.get_or_init(|| {
+            let mut of: SortedMap<ReplicaId, Vec<u32>> = SortedMap::new();
+            for (n, (_, span)) in (0..).zip(&self.all) {
+                of.entry(span.replica).or_default().push(n);
+            }
+            of
+        })
     }
 
     /// The event at a position, and how many events of its turn are left from there on.
@@ -49,7 +58,7 @@ impl LinearOrder {
     pub(crate) fn with(&self, events: impl Iterator<Item = Span>) -> Vec<Turn> {
         let mut found: Vec<u32> = Vec::new();
         for span in events {
-            let of = self.of.get(&span.replica).map_or(&[][..], Vec::as_slice);
+            let of = self.by_replica().get(&span.replica).map_or(&[][..], Vec::as_slice);
             let turn = |n: &u32| &self.all[*n as usize].1;
             let from = of.partition_point(|n| turn(n).to <= span.after);
             found.extend(of[from..].iter().take_while(|n| turn(n).after < span.to));

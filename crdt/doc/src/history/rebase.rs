@@ -449,7 +449,7 @@ impl Finder<'_> {
 
 /// Whether an edit of the text or list at `path` may refer to a character or placeholder.
 fn has_place(state: &State, path: &Path, dot: Dot) -> bool {
-    state.texts().get(path).is_some_and(|text| can_reference(state.removals(), text, dot))
+    state.texts().get(path).is_some_and(|text| can_reference(state.lazy_removals(), text, dot))
 }
 
 /// Appends the edits that create a node, its content and its new descendants.

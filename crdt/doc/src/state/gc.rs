@@ -9,12 +9,13 @@
 //! version.
 
 use crdt_core::context::DotRanges;
-use crdt_core::dots::{Cx, RemovalLog};
+use crdt_core::dots::Cx;
 use crdt_core::{Dot, Hlc, VersionVector};
 
 use super::State;
 use super::nodes::{NodeIdx, NodeRef};
 use super::path::Path;
+use super::removals::Removals;
 use crate::text::{Op, Ops, Text};
 
 impl State {
@@ -160,12 +161,15 @@ pub(crate) fn anchors(root: NodeRef<'_>, text: &Path) -> DotRanges {
 }
 
 /// Whether this replica knows that a tombstone has expired. New edits must not refer to it.
-pub(crate) fn is_expired(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
-    removals.removed().contains(dot) || text.is_expired(dot)
+pub(crate) fn is_expired(removals: &Removals, text: &Text, dot: Dot) -> bool {
+    if removals.is_in_blocks() && text.position_of(dot).is_some() {
+        return false;
+    }
+    removals.get().removed().contains(dot) || text.is_expired(dot)
 }
 
 /// Whether a new edit may refer to a character: it exists here and has not expired.
-pub(crate) fn can_reference(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+pub(crate) fn can_reference(removals: &Removals, text: &Text, dot: Dot) -> bool {
     text.place_of(dot).is_some() && !is_expired(removals, text, dot)
 }
 

@@ -29,6 +29,8 @@
 //! | `numbering.rs` | give out node numbers that outlast a transaction |
 //! | `join.rs` | write the fragment of a delta |
 //! | `encoding.rs`, `indexed.rs` | encode a table for a delta or snapshot; for a file in blocks |
+//! | `text_block.rs` | encode the texts for such a file |
+//! | `rows.rs` | divide a block, so that an edit decodes only a part of it |
 
 mod children;
 mod closed;
@@ -44,11 +46,13 @@ mod node;
 mod node_ref;
 mod numbering;
 mod part;
+mod rows;
 mod saved;
 mod search;
 mod sparse;
 mod stored_texts;
 mod table;
+mod text_block;
 mod texts;
 mod typing;
 mod view;
@@ -67,7 +71,7 @@ use stored_texts::StoredTexts;
 use typing::OpenTexts;
 
 pub(crate) use crate::state::nodes::moves::links::{Location, Slot};
-pub(crate) use closed::{File, Origin};
+pub(crate) use closed::Origin;
 pub(crate) use elements::Elements;
 pub(crate) use encoding::Fragment;
 pub(crate) use join::{Join, WrittenNodes};

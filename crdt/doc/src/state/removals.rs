@@ -1,22 +1,48 @@
 //! [`Removals`]: the removal log of a document, which is decoded from an indexed file when it is first needed.
 
+mod blocks;
+mod entry;
+
 use std::sync::{Arc, OnceLock};
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crdt_core::context::DotRanges;
 use crdt_core::dots::RemovalLog;
-use crdt_core::{ReplicaId, VersionVector};
+use crdt_core::{Dot, ReplicaId, VersionVector};
 
-use super::nodes::File;
 use crate::compress::Compressed;
+use crate::compress::file::File;
+use crate::compress::file_block::FileBlock;
+use blocks::Blocks;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Removals {
     log: OnceLock<RemovalLog>,
     /// The encoding in the file, until the log changes after it has been decoded.
-    stored: Option<Arc<(Compressed, Arc<File>)>>,
+    stored: Option<Arc<(Stored, Arc<File>)>>,
     /// What has been merged into `stored`.
     merged: Option<Box<RemovalLog>>,
+}
+
+#[derive(Debug)]
+enum Stored {
+    Whole(Compressed),
+    Blocks(Blocks),
+}
+
+impl Stored {
+    /// All entries, or at least those of some events. A malformed log has none.
+    fn decode(&self, events: Option<&DotRanges>, file: &File) -> RemovalLog {
+        let log = match (self, events) {
+            (Stored::Whole(stored), _) => decode(stored, file),
+            (Stored::Blocks(blocks), None) => blocks.decode(),
+            (Stored::Blocks(blocks), Some(events)) => blocks.part(events, file),
+        };
+        file.damage().or_empty(log.and_then(|log| checked(log, file)), &|w| match self {
+            Stored::Whole(stored) => stored.encode(w),
+            Stored::Blocks(blocks) => blocks.stored().for_each(|block| block.encode(w)),
+        })
+    }
 }
 
 impl From<RemovalLog> for Removals {
@@ -28,14 +54,37 @@ impl From<RemovalLog> for Removals {
 impl Removals {
     /// Takes what [`save`](Self::save) returned.
     pub(crate) fn load(stored: Compressed, file: &Arc<File>) -> Self {
-        let stored = (!stored.is_empty()).then(|| Arc::new((stored, Arc::clone(file))));
+        let stored = (!stored.is_empty()).then(|| Arc::new((Stored::Whole(stored), Arc::clone(file))));
         Removals { log: OnceLock::new(), stored, merged: None }
+    }
+
+    /// Takes what [`save_compact`](Self::save_compact) returned.
+    pub(crate) fn load_compact(directory: &FileBlock, file: &Arc<File>) -> Result<Self, DecodeError> {
+        let blocks = Blocks::load(directory)?;
+        let stored = (!blocks.is_empty()).then(|| Arc::new((Stored::Blocks(blocks), Arc::clone(file))));
+        Ok(Removals { log: OnceLock::new(), stored, merged: None })
+    }
+
+    /// Encodes the log for a compact file with this version.
+    pub(crate) fn save_compact(&self, version: &VersionVector) -> FileBlock {
+        let Some((Stored::Blocks(blocks), file)) = self.stored.as_deref() else {
+            return Blocks::encode(self.get(), version);
+        };
+        blocks.updated(self.merged.as_deref().unwrap_or(&RemovalLog::default()), file, version)
+    }
+
+    /// Whether the log is in the blocks of a compact file, and has not been decoded as a whole.
+    #[inline]
+    pub(crate) fn is_in_blocks(&self) -> bool {
+        matches!(self.stored.as_deref(), Some((Stored::Blocks(_), _))) && self.log.get().is_none()
     }
 
     /// Encodes the log for a file whose version has these replicas.
     pub(crate) fn save(&self, replicas: &[ReplicaId]) -> Compressed {
         match self.stored.as_deref() {
-            Some((stored, file)) if self.merged.is_none() && file.version().len() == replicas.len() => {
+            Some((Stored::Whole(stored), file))
+                if self.merged.is_none() && file.version().len() == replicas.len() =>
+            {
                 stored.clone()
             }
             _ if self.is_empty() => Compressed::default(),
@@ -54,9 +103,7 @@ impl Removals {
 
     #[inline]
     pub(crate) fn get(&self) -> &RemovalLog {
-        let decode = |(stored, file): &(Compressed, Arc<File>)| {
-            file.damage().or_empty(decode(stored, file), &|w| stored.encode(w))
-        };
+        let decode = |(stored, file): &(Stored, Arc<File>)| stored.decode(None, file);
         self.log.get_or_init(|| {
             let mut log: RemovalLog = self.stored.as_deref().map(decode).unwrap_or_default();
             self.merged.iter().for_each(|merged| log.merge(merged));
@@ -71,9 +118,36 @@ impl Removals {
 
     /// Adds the entries of a delta, without decoding the log.
     pub(crate) fn merge(&mut self, entries: &RemovalLog, forgotten: &VersionVector) {
-        let is_closed = self.stored.is_some() && self.log.get().is_none();
+        let is_closed = match self.stored.as_deref().filter(|_| self.log.get().is_none()) {
+            // Only the whole log knows whether the entry of an old event has been replaced.
+            Some((Stored::Blocks(_), file)) => !entries.iter().any(|(by, _)| file.version().contains(by)),
+            stored => stored.is_some(),
+        };
         let log = if is_closed { self.merged.get_or_insert_default() } else { self.get_mut() };
         log.merge_after(entries, forgotten);
+    }
+
+    /// Adds the entry of a local event.
+    #[inline]
+    pub(crate) fn record(&mut self, by: Dot, removed: DotRanges, forgotten: &VersionVector) {
+        if !self.is_in_blocks() {
+            return self.get_mut().record_after(by, removed, forgotten);
+        }
+        // The new entry includes those of the events that it removes, and needs no others.
+        let included = self.part_in_blocks(&removed);
+        let merged = self.merged.get_or_insert_default();
+        merged.merge(&included);
+        merged.record_after(by, removed, forgotten);
+    }
+
+    /// The stored entries of some events, unless later entries have replaced them.
+    fn part_in_blocks(&self, events: &DotRanges) -> RemovalLog {
+        let Some((stored, file)) = self.stored.as_deref() else { return RemovalLog::default() };
+        if !events.iter_ranges().any(|span| file.has_some_of(span)) {
+            return RemovalLog::default();
+        }
+        let unreplaced = self.merged.as_ref().map(|merged| events.without(merged.replaced()));
+        stored.decode(unreplaced.as_ref().or(Some(events)), file)
     }
 
     #[inline]
@@ -96,6 +170,13 @@ impl Removals {
             Some((_, file)) if !wanted.iter_ranges().any(|span| file.has_some_of(span)) => {
                 self.recent().map(|log| log.part(wanted)).unwrap_or_default()
             }
+            _ if self.is_in_blocks() => {
+                let mut part = self.part_in_blocks(wanted);
+                if let Some(merged) = &self.merged {
+                    part.merge(&merged.part(wanted));
+                }
+                part
+            }
             _ => self.get().part(wanted),
         }
     }
@@ -106,9 +187,13 @@ fn decode(stored: &Compressed, file: &File) -> Result<RemovalLog, DecodeError> {
         (stored.unpack()?, file.version().iter().map(|(id, _)| id).collect());
     let mut r = Reader::new(&bytes, &replicas).in_compact();
     let log = RemovalLog::decode(&mut r)?;
+    r.end().map(|()| log)
+}
+
+fn checked(log: RemovalLog, file: &File) -> Result<RemovalLog, DecodeError> {
     let is_remembered = |by| file.version().contains(by) && !file.horizon().contains(by);
     if !log.removed().within(file.version()) || !log.iter().all(|(by, _)| is_remembered(by)) {
-        return Err(r.invalid("a removal refers to an unknown event"));
+        return Err(DecodeError::Invalid { at: 0, what: "a removal refers to an unknown event" });
     }
-    r.end().map(|()| log)
+    Ok(log)
 }

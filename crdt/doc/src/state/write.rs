@@ -26,7 +26,7 @@ impl State {
         let (_, removed) = cx.changes().len();
         if removed > 0 {
             let last = Dot::new(self.author, span.to);
-            self.removals.get_mut().record_after(last, cx.removed(), self.graph.forgotten());
+            self.removals.record(last, cx.removed(), self.graph.forgotten());
         }
         true
     }

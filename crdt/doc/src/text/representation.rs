@@ -2,7 +2,8 @@
 //!
 //! A new text is [`Appended`]. The first edit that does not fit turns it into a [`Draft`] if it still has one
 //! author, and otherwise into the full CRDT. A short text becomes [`Packed`] when the document's edits have
-//! moved on to other texts. A loaded text is a [`LazyText`] until its first edit.
+//! moved on to other texts. A loaded text is a [`LazyText`] until its first edit. If its file has a layout for it, it
+//! is then a [`Present`] until something needs its past.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -16,6 +17,7 @@ use super::core::Core;
 use super::draft::Draft;
 use super::encoding::lazy::LazyText;
 use super::oplog::op::Op;
+use super::present::Present;
 use super::rope::view::Pieces;
 use super::sequence::pending_edit::PendingEdit;
 use super::{Text, TextPatch};
@@ -30,6 +32,7 @@ pub(super) enum Representation {
     Materialized(Box<Materialized>),
     Packed(Box<Packed>),
     Stored(Box<LazyText>),
+    Present(Box<Present>),
 }
 
 /// The full CRDT: the characters with their ids, and the pending edit.
@@ -70,6 +73,7 @@ impl Text {
             Representation::Materialized(materialized) => &materialized.core,
             Representation::Packed(packed) => packed.core(),
             Representation::Stored(stored) => stored.decoded().core(),
+            Representation::Present(present) => present.whole().core(),
         }
     }
 
@@ -99,7 +103,7 @@ impl Text {
             Representation::Appended(appended) => Some(appended.flat()),
             Representation::Packed(packed) => Some(packed.flat()),
             Representation::Stored(stored) => stored.flat(),
-            Representation::Draft(_) | Representation::Materialized(_) => None,
+            Representation::Draft(_) | Representation::Materialized(_) | Representation::Present(_) => None,
         }
     }
 
@@ -146,14 +150,16 @@ impl Text {
             Representation::Appended(appended) => Text::of_core(appended.into_core()),
             Representation::Draft(draft) => Text::of_core(draft.into_core()),
             Representation::Packed(packed) => Text::of_core(packed.into_core()),
-            done @ (Representation::Materialized(_) | Representation::Stored(_)) => Text(done),
+            done => Text(done),
         };
     }
 
     /// Replaces a stored text by its decoded form.
     fn decode_in_place(&mut self) {
-        if let Representation::Stored(stored) = &mut self.0 {
-            *self = stored.take_decoded();
+        match &mut self.0 {
+            Representation::Stored(stored) => *self = stored.take_decoded(),
+            Representation::Present(present) => *self = present.take_whole(),
+            _ => {}
         }
     }
 
@@ -190,6 +196,9 @@ impl Text {
 
     #[inline(never)]
     fn append_or_convert(&mut self, first: Dot, pos: usize, text: &str, len: usize) {
+        if let Some(present) = self.present_mut() {
+            return present.write(first, len).insert(first.replica, first.seq, pos, text, len);
+        }
         let at_end = self.appendable().filter(|appended| appended.flat().chars == pos);
         if !at_end.is_some_and(|appended| appended.append(first, text, len)) {
             self.prepare_for(first.replica);
@@ -215,6 +224,9 @@ impl Text {
                 pending.delete(core, Dot::new(author, first), pos, len);
             }
             _ => {
+                if let Some(present) = self.present_mut() {
+                    return present.delete(Dot::new(author, first), pos, len);
+                }
                 self.prepare_for(author);
                 self.delete(author, first, pos, len);
             }
@@ -229,6 +241,9 @@ impl Text {
         op: Op<'_>,
         mut patches: Option<&mut Vec<TextPatch>>,
     ) -> Option<()> {
+        if self.present_mut().is_some_and(|present| present.apply(at, op, patches.as_deref_mut()).is_some()) {
+            return Some(());
+        }
         if !matches!(self.0, Representation::Materialized(_))
             && self.try_append(at, &op, patches.as_deref_mut())
         {

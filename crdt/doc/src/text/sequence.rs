@@ -281,11 +281,43 @@ impl Sequence {
         Sequence { is_unindexed: true, ..Sequence::default() }
     }
 
-    /// Builds the id index, unless it exists already.
-    pub(super) fn build_index(&mut self) {
-        if !std::mem::take(&mut self.is_unindexed) {
-            return;
+    /// The sequence of these runs, which must show as many characters as `visible` has. Returns `None` if two of them
+    /// share an id.
+    pub(super) fn of(runs: &[Stretch], visible: &str) -> Option<Sequence> {
+        let mut sequence = Sequence { chunks: Vec::new(), ..Sequence::unindexed() };
+        let mut chunk = Chunk::default();
+        for Stretch { first, len, deleted } in runs {
+            for start in (0..*len).step_by(MAX_RUN) {
+                if chunk.is_well_filled() {
+                    sequence.push_chunk(std::mem::take(&mut chunk));
+                }
+                let run = Run::new(first.plus(start as u64), MAX_RUN.min(len - start), false);
+                let run = if *deleted { run.hidden() } else { run };
+                chunk.chars += run.visible();
+                chunk.runs.push(run);
+            }
         }
+        sequence.push_chunk(chunk);
+        let are_distinct = sequence.build_index();
+        sequence.fill(visible);
+        are_distinct.then_some(sequence)
+    }
+
+    fn push_chunk(&mut self, chunk: Chunk) {
+        let last = self.chunks.len().checked_sub(1);
+        self.tree.add(last.unwrap_or(0), chunk.extent());
+        if let Some(last) = last {
+            self.tree.split(last, chunk.extent());
+        }
+        push(&mut self.chunks, chunk);
+    }
+
+    /// Builds the id index, unless it exists already. Returns `false` if that finds an id twice.
+    pub(super) fn build_index(&mut self) -> bool {
+        if !std::mem::take(&mut self.is_unindexed) {
+            return true;
+        }
+        let mut are_distinct = true;
         let mut runs = ByNumber::new();
         for (chunk, number) in self.chunks.iter().zip(0_u32..) {
             for run in &chunk.runs {
@@ -293,10 +325,14 @@ impl Sequence {
             }
         }
         for (replica, runs) in (0..).zip(runs.sorted()) {
+            let mut last = 0;
             for (first, (len, chunk)) in runs {
-                self.note(Id::new(replica, first), first + u64::from(len) - 1, chunk as usize);
+                are_distinct &= last < first;
+                last = first + u64::from(len) - 1;
+                self.note(Id::new(replica, first), last, chunk as usize);
             }
         }
+        are_distinct
     }
 
     /// Records that the characters from a given one up to number `last` are in a chunk.

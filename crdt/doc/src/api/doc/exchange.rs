@@ -8,6 +8,7 @@ use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, Version
 use super::Doc;
 use crate::api::doc::lineage::Lineage;
 use crate::compress::damage::Damage;
+use crate::compress::file_block::SaveMode;
 use crate::encoding::delta::Source;
 use crate::encoding::dependencies::dependencies;
 use crate::encoding::history::{has_history, without_history};
@@ -348,13 +349,17 @@ impl Doc {
     /// Like [`delta_between`](Replicated::delta_between), without the history.
     pub fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
         let delta = self.shortest_delta(since, until, None).or_else(|| self.complete_delta(since, until));
-        delta.unwrap_or_else(|| encode_stored(&self.state, None))
+        delta.unwrap_or_else(|| encode_stored(&self.state, None, SaveMode::Indexed))
     }
 
     /// The whole document as a snapshot, without the history.
     pub fn snapshot(&self) -> Delta {
         let snapshot = encode_snapshot(&self.state);
-        if self.state.check().is_ok() { snapshot } else { encode_stored(&self.state, None) }
+        if self.state.check().is_ok() {
+            snapshot
+        } else {
+            encode_stored(&self.state, None, SaveMode::Indexed)
+        }
     }
 
     /// Keeps a delta from `subject` from changing events that are here already. Returns the delta to apply instead,

@@ -5,14 +5,16 @@ use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 
 use super::Doc;
 use crate::compress::damage::Damaged;
+use crate::compress::file_block::SaveMode;
 use crate::encoding::file::{Decoding, decode_file, encode_indexed, encode_unindexed};
 use crate::encoding::history::{is_file_with_history, seal_with_history, unseal_with_history};
 use crate::encoding::incremental::{encode_increment, read_increment};
-use crate::encoding::indexed::{Indexed, is_worthwhile};
+use crate::encoding::indexed::{Indexed, canonical_mode, is_large, is_worthwhile};
 use crate::encoding::snapshot::encode_snapshot;
-use crate::encoding::stored::encode_stored;
+use crate::encoding::stored::{decode_untrusted, encode_stored};
 use crate::history::History;
 use crate::merge::causality::verify_state;
+use crate::merge::validate::validate_authors;
 
 /// The result of [loading a file of incremental saves](Doc::load_incremental).
 #[derive(Clone, Debug)]
@@ -37,9 +39,8 @@ impl Doc {
     /// which is saved in the order in which it arrived.
     ///
     /// A document with more than 1,023 events is saved in blocks, unless it is a single text without a kept
-    /// history. Blocks that have not
-    /// changed since they were loaded or saved are copied. Programs that predate
-    /// [`save_compatible`](Self::save_compatible) cannot read such a file.
+    /// history. Blocks that have not changed since they were loaded or saved are copied. Earlier releases may be unable
+    /// to read such a file, and need [`save_compatible`](Self::save_compatible).
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -50,11 +51,31 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn save(&self) -> Vec<u8> {
-        if self.gains_from_blocks() { self.save_in_blocks() } else { self.save_compatible() }
+        if self.gains_from_blocks() {
+            self.save_in_blocks(canonical_mode(&self.state))
+        } else {
+            self.save_compatible()
+        }
     }
 
-    fn save_in_blocks(&self) -> Vec<u8> {
-        encode_indexed(&self.state, self.history.as_deref().map(History::save).as_deref())
+    /// Like [`save`](Self::save), but equal documents may give different bytes. It copies the past of a loaded text or
+    /// list and appends the new edits, where `save` decodes and rewrites it. Prefer this for a document that lives long.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let file = Doc::new(ReplicaId::from_u128(1)).save();
+    /// let mut doc = Doc::load(&file, ReplicaId::from_u128(2))?;
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "one more line"));
+    /// let file = doc.save_quickly();
+    /// assert_eq!(Doc::load(&file, ReplicaId::from_u128(3))?.value(), doc.value());
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn save_quickly(&self) -> Vec<u8> {
+        if self.gains_from_compact() { self.save_in_blocks(SaveMode::Quick) } else { self.save_compatible() }
+    }
+
+    fn save_in_blocks(&self, mode: SaveMode) -> Vec<u8> {
+        encode_indexed(&self.state, self.history.as_deref().map(History::save).as_deref(), mode)
     }
 
     /// Like [`save`](Self::save), but never in blocks, so that earlier releases can read the result. Those that
@@ -65,7 +86,7 @@ impl Doc {
         let Some(history) = &self.history else { return self.save_without_history() };
         let whole = history.attach_to(encode_snapshot(&self.state), &VersionVector::new());
         let is_intact = self.state.check().is_ok() && history.check().is_ok();
-        if is_intact { seal_with_history(&whole) } else { self.save_in_blocks() }
+        if is_intact { seal_with_history(&whole) } else { self.save_in_blocks(SaveMode::Indexed) }
     }
 
     /// Serializes the document as [`save_compatible`](Self::save_compatible) would if it did not [keep its history](Self::keep_history).
@@ -73,7 +94,7 @@ impl Doc {
     /// deleted text.
     pub fn save_without_history(&self) -> Vec<u8> {
         let file = encode_unindexed(&self.state);
-        if self.state.check().is_ok() { file } else { encode_indexed(&self.state, None) }
+        if self.state.check().is_ok() { file } else { encode_indexed(&self.state, None, SaveMode::Indexed) }
     }
 
     /// Serializes the document without its history: only the compressed content and the ids of its
@@ -150,7 +171,34 @@ impl Doc {
     /// empty document loads it as lazily as a file.
     #[doc(hidden)]
     pub fn stored_delta(&self) -> Delta {
-        encode_stored(&self.state, self.history.as_deref().map(History::save).as_deref())
+        encode_stored(&self.state, self.history.as_deref().map(History::save).as_deref(), SaveMode::Indexed)
+    }
+
+    /// Whether the document is large enough for a [`compact_delta`](Self::compact_delta).
+    #[doc(hidden)]
+    pub fn gains_from_compact(&self) -> bool {
+        is_large(&self.state)
+    }
+
+    /// Like [`stored_delta`](Self::stored_delta), in the format of [`save_quickly`](Self::save_quickly).
+    #[doc(hidden)]
+    pub fn compact_delta(&self, with_history: bool) -> Delta {
+        let history = self.history.as_deref().filter(|_| with_history).map(History::save);
+        encode_stored(&self.state, history.as_deref(), SaveMode::Quick)
+    }
+
+    /// Turns a peer's [`compact_delta`](Self::compact_delta) into a snapshot, which can be verified.
+    #[doc(hidden)]
+    pub fn checked_snapshot(delta: &Delta) -> Result<Delta, ApplyError> {
+        validate_authors(&delta.spans)?;
+        let Doc { state, history, .. } = Doc::with_indexed(decode_untrusted(delta)?);
+        let mut snapshot = encode_snapshot(&state);
+        if let Some(history) = history {
+            snapshot = history.attach_to(snapshot, &VersionVector::new());
+            history.check()?;
+        }
+        state.check().map_err(|Damaged(error)| error)?;
+        Ok(snapshot)
     }
 
     pub(super) fn with_indexed(Indexed { state, history }: Indexed) -> Doc {

@@ -190,7 +190,7 @@ impl TextMut<'_> {
         may_meet_others: bool,
     ) {
         let [start, end] = [start, end].map(|end| match end.anchor() {
-            Some(dot) if is_expired(self.edit.state.removals(), self, dot) => self.beside_shown(end),
+            Some(dot) if is_expired(self.edit.state.lazy_removals(), self, dot) => self.beside_shown(end),
             _ => end,
         });
         let state = &*self.edit.state;

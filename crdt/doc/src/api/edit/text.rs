@@ -115,7 +115,7 @@ impl TextMut<'_> {
 
     /// Whether an edit may refer to a character: it is in this text, and is not an expired tombstone.
     pub(crate) fn can_reference(&self, dot: Dot) -> bool {
-        can_reference(self.edit.state.removals(), self, dot)
+        can_reference(self.edit.state.lazy_removals(), self, dot)
     }
 
     pub(crate) fn graph(&self) -> &EventGraph {

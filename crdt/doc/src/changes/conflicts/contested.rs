@@ -25,8 +25,19 @@ impl Contested {
         ConflictFinder { state, removers: self.removers.as_deref() }
     }
 
-    /// The dots that become contested when `incoming` is merged into the `local` removal log.
-    pub(crate) fn added_by(&mut self, local: &RemovalLog, incoming: &RemovalLog) -> DotRanges {
+    /// The dots that become contested when `incoming` is merged into the removal log.
+    pub(crate) fn added_by(
+        &mut self,
+        state: &State,
+        incoming: &RemovalLog,
+        is_next: &dyn Fn() -> bool,
+    ) -> DotRanges {
+        // Authors who had seen every removal here cannot have repeated one, so the log can stay in its file.
+        let is_unread = self.dots.is_none() && state.lazy_removals().is_in_blocks();
+        if is_unread && is_next() && contested_dots(incoming).is_empty() {
+            return DotRanges::new();
+        }
+        let local = state.removals();
         local.ended_twice(self.dots.get_or_insert_with(|| contested_dots(local)), incoming)
     }
 

@@ -6,52 +6,15 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use crdt_core::codec::DecodeError;
-use crdt_core::{Span, VersionVector};
+use crdt_core::Span;
 
 use super::events::LoadedNodes;
+use super::indexed::Opening;
 use super::node::{Content, NodeIdx};
 use super::saved::Saved;
 use super::table::Table;
-use crate::compress::damage::Damage;
-use crate::compress::file_block::FileBlock;
+use crate::compress::file::File;
 use crate::state::path::{ContainerType, Key};
-
-/// What all blocks of one file are checked against.
-#[derive(Debug)]
-pub(crate) struct File {
-    version: VersionVector,
-    horizon: VersionVector,
-    damage: Damage,
-}
-
-impl File {
-    pub(crate) fn new(version: VersionVector, horizon: VersionVector, damage: Damage) -> Arc<File> {
-        Arc::new(File { version, horizon, damage })
-    }
-
-    pub(in crate::state) fn version(&self) -> &VersionVector {
-        &self.version
-    }
-
-    pub(in crate::state) fn horizon(&self) -> &VersionVector {
-        &self.horizon
-    }
-
-    /// Whether some of these events are in the file.
-    pub(in crate::state) fn has_some_of(&self, span: Span) -> bool {
-        span.after < self.version.get(span.replica)
-    }
-
-    pub(in crate::state) fn damage(&self) -> &Damage {
-        &self.damage
-    }
-
-    /// The content of a block. A malformed one is recorded as damage.
-    pub(super) fn or_empty<T: Default>(&self, decoded: Result<T, DecodeError>, block: &FileBlock) -> T {
-        self.damage.or_empty(decoded, &|w| block.encode(w))
-    }
-}
 
 /// The file from which some entries come, and their place in the document.
 #[derive(Clone, Copy, Debug)]
@@ -116,20 +79,23 @@ impl Closed {
         self.adopted.as_deref()
     }
 
-    /// Calls `f` with the events of all values in the block, without decoding it.
+    /// Calls `f` with the events of all values in the block. Only a row has to be decoded for that.
     pub(super) fn for_each_span(&self, f: &mut dyn FnMut(Span)) {
+        if self.saved.block.is_row() {
+            return self.decoded_once().root().for_each_dot(&mut |event| f(event.into()));
+        }
         self.saved.block.for_each_span(true, Some(self.file.damage()), f);
     }
 
-    fn decode(&self) -> Table {
+    fn decode(&self, opening: Opening) -> Table {
         let origin = Origin { file: &self.file, above: self.above, depth: self.depth.into() };
-        self.file.or_empty(Table::read_block(&self.saved, &origin), &self.saved.block)
+        self.file.or_empty(Table::read_block(&self.saved, &origin, opening), &self.saved.block)
     }
 
     /// The containers of the block, which stay decoded.
     pub(super) fn decoded(&self) -> &Decoded {
         self.decoded.get_or_init(|| {
-            let mut table = self.decode();
+            let mut table = self.decode(Opening::Containers);
             table.shrink_to_fit();
             Box::new(Decoded { nodes: LoadedNodes::new(table.numbers()), table })
         })
@@ -139,18 +105,18 @@ impl Closed {
     pub(super) fn decoded_once(&self) -> Cow<'_, Table> {
         match self.decoded.get() {
             Some(decoded) => Cow::Borrowed(&decoded.table),
-            None => Cow::Owned(self.decode()),
+            None => Cow::Owned(self.decode(Opening::Containers)),
         }
     }
 }
 
 impl Table {
-    /// Replaces a closed block by the nodes of its containers, and returns their numbers.
+    /// Replaces a closed block by its closed rows or by the nodes of its containers, and returns their numbers.
     pub(super) fn adopt(&mut self, node: NodeIdx) -> Range<u32> {
         let closed = self.closed_mut(node);
         let table = match closed.decoded.take() {
             Some(decoded) => decoded.table,
-            None => closed.decode(),
+            None => closed.decode(Opening::Rows),
         };
         let is_malformed = !table.has_dots();
 

@@ -263,12 +263,13 @@ impl Nodes {
 
     /// The children of a node, of which none is a closed block any more.
     fn adopt_children(&mut self, node: NodeIdx) -> SmallVec<[NodeIdx; 8]> {
-        let is_closed = |child: &NodeIdx| matches!(self.table.node(*child).content, Content::Closed(_));
-        let closed: Vec<NodeIdx> = self.get(node).child_nodes().filter(is_closed).collect();
-        for block in closed {
-            self.table.adopt(block);
+        // A block first becomes its rows.
+        loop {
+            let children: SmallVec<[NodeIdx; 8]> = self.get(node).child_nodes().collect();
+            if !self.adopt_among(&children) {
+                return children;
+            }
         }
-        self.get(node).child_nodes().collect()
     }
 
     /// Garbage-collects the tombstones within `stable` at a node and below it. See [`DotStore::expire`].

@@ -22,12 +22,13 @@ use super::closed::{Closed, Origin};
 use super::elements::{Elements, FirstWrite};
 use super::node::{Content, NodeIdx};
 use super::node_ref::{Bounds, NodeRef};
+use super::rows;
 use super::saved::{BlockKey, Directory, Saved};
 use super::table::Table;
-use crate::compress::file_block::{BlockReader, BlockWriter};
+use crate::compress::file_block::{BlockReader, BlockWriter, SaveMode};
 use crate::state::container::Container;
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::text::{Standalone, Text, small};
+use crate::text::{SavedHistory, Text, small};
 use crate::value::{Scalar, Value};
 
 /// Children with at least this many dots have blocks of their own.
@@ -42,7 +43,7 @@ const DIRECTORY: u64 = 3;
 
 impl Nodes {
     /// Writes the containers and the directory of the texts. `history` encodes the history of a text that has changed.
-    pub(crate) fn save(&self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> Standalone) {
+    pub(crate) fn save(&self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> SavedHistory) {
         GroupWriter { out, has_blocks: true }.children(self.root());
         self.texts().save(out, history);
     }
@@ -66,12 +67,16 @@ impl GroupWriter<'_> {
         if !self.has_blocks || count_dots(parent, MIN_DOTS) < MIN_DOTS {
             return self.entries(&entries_in(parent, Bounds::ALL));
         }
+        let mode = self.out.mode();
         let encode = |from: Option<&Key>, to: Option<&Key>| {
             let entries = entries_in(parent, Bounds::Between(from, to));
-            entries.chunk_by(|_, next| !next.key().is_boundary()).map(write_block).collect()
+            entries
+                .chunk_by(|_, next| !next.key().is_boundary())
+                .map(|entries| write_block(entries, mode))
+                .collect()
         };
         let saved = parent.table.saved();
-        let directory = saved.get(parent.number).updated(&encode);
+        let directory = saved.get(parent.number).updated(mode, &encode);
         self.out.body.u64((directory.blocks().len() as u64) << 2 | DIRECTORY);
         directory.write(self.out);
         let dots = directory.blocks().map(|block| block.dots).fold(0, usize::saturating_add);
@@ -171,9 +176,10 @@ fn count_dots(parent: NodeRef<'_>, enough: usize) -> usize {
 }
 
 /// Encodes entries, of which there must be at least one, as a block.
-fn write_block(entries: &[NodeRef<'_>]) -> Saved<Key> {
-    let mut out = BlockWriter::new();
-    let dots = GroupWriter { out: &mut out, has_blocks: true }.entries(entries);
+fn write_block(entries: &[NodeRef<'_>], mode: SaveMode) -> Saved<Key> {
+    let mut out = BlockWriter::new().in_mode(mode);
+    let dots =
+        rows::write(entries, &mut out, |entries, out| GroupWriter { out, has_blocks: true }.entries(entries));
     Saved {
         first: entries[0].key().into_owned(),
         last: entries[entries.len() - 1].key().into_owned(),
@@ -249,6 +255,14 @@ fn write_values(run: &[NodeRef<'_>], w: &mut Writer) {
     }
 }
 
+/// How far a block is decoded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Opening {
+    /// If it has rows, each becomes a closed node.
+    Rows,
+    Containers,
+}
+
 impl Table {
     /// Reads the children of the root, without opening any block.
     pub(crate) fn load(r: &mut BlockReader<'_>, origin: &Origin<'_>) -> Result<Table, DecodeError> {
@@ -258,13 +272,35 @@ impl Table {
     }
 
     /// Decodes and checks a block.
-    pub(super) fn read_block(saved: &Saved<Key>, origin: &Origin<'_>) -> Result<Table, DecodeError> {
+    pub(super) fn read_block(
+        saved: &Saved<Key>,
+        origin: &Origin<'_>,
+        opening: Opening,
+    ) -> Result<Table, DecodeError> {
         saved.block.read(|r| {
             let mut table = Table::default();
+            let has_rows = saved.block.is_compact() && r.rest.remaining() > 0;
+            if has_rows && opening == Opening::Rows {
+                let rows = rows::split(saved, r)?;
+                table.add_root(origin.above, rows.len() + 1);
+                for row in rows {
+                    table.push_closed(NodeIdx::ROOT, Arc::new(row), origin);
+                }
+                return Ok(table);
+            }
             // A leaf takes several bytes, and the elements of a run need no nodes.
             let is_list = origin.above == Some(ContainerType::List);
             table.add_root(origin.above, if is_list { 8 } else { r.body.remaining() / 8 + 1 });
-            table.read_groups(NodeIdx::ROOT, r.body.u64()?, r, origin)?;
+            if has_rows || saved.block.is_row() {
+                // The sizes of the rows serve only to skip them.
+                r.rest.raw(r.rest.remaining())?;
+                while r.body.remaining() > 0 {
+                    rows::begin(&mut r.body)?;
+                    table.read_groups(NodeIdx::ROOT, r.body.u64()?, r, origin)?;
+                }
+            } else {
+                table.read_groups(NodeIdx::ROOT, r.body.u64()?, r, origin)?;
+            }
 
             let root = table.root();
             let first = root.child_nodes().next().map(|first| &table.node(first).key);
@@ -289,12 +325,15 @@ impl Table {
         }
         let directory = Directory::<Key>::read(head >> 2, r)?;
         for saved in directory.blocks() {
-            let closed = Closed::new(Arc::clone(saved), origin);
-            self.push(parent, saved.first.clone(), Content::Closed(Box::new(closed)));
-            self.branch_mut(parent).has_renewed_registers |= matches!(saved.last.name, Name::Renewed(_));
+            self.push_closed(parent, Arc::clone(saved), origin);
         }
         self.saved().set(parent, directory);
         Ok(())
+    }
+
+    fn push_closed(&mut self, parent: NodeIdx, saved: Arc<Saved<Key>>, origin: &Origin<'_>) {
+        self.branch_mut(parent).has_renewed_registers |= matches!(saved.last.name, Name::Renewed(_));
+        self.push(parent, saved.first.clone(), Content::Closed(Box::new(Closed::new(saved, origin))));
     }
 
     /// Reads groups, of which the first has this `head`.

@@ -326,7 +326,7 @@ impl Nodes {
     }
 
     /// Adopts the closed blocks among some nodes, and returns whether there were any.
-    fn adopt_among(&mut self, nodes: &[NodeIdx]) -> bool {
+    pub(super) fn adopt_among(&mut self, nodes: &[NodeIdx]) -> bool {
         let mut any = false;
         for node in nodes {
             if matches!(self.table.node(*node).content, Content::Closed(_)) {

@@ -10,7 +10,7 @@ use crdt_core::internal::sorted::SortedMap;
 
 use super::children::first_not_before;
 use super::node::NodeIdx;
-use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock};
+use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock, SaveMode};
 use crate::state::path::{Key, Path};
 use crate::text::small;
 
@@ -138,11 +138,13 @@ impl<K: BlockKey> Directory<K> {
     }
 
     /// The directory with all outdated blocks encoded again.
-    pub(super) fn updated(&self, encode: EncodeRange<'_, K>) -> Self {
+    pub(super) fn updated(&self, mode: SaveMode, encode: EncodeRange<'_, K>) -> Self {
         let entries = &self.0;
         // A block of another writer need not start at a boundary. It then continues the block before it.
-        let can_copy =
-            |at: usize| entries[at].is_current && (at == 0 || entries[at].saved.first.is_boundary());
+        let can_copy = |at: usize| {
+            let Entry { saved, is_current } = &entries[at];
+            *is_current && mode.can_copy(&saved.block) && (at == 0 || saved.first.is_boundary())
+        };
         let mut blocks: Vec<Arc<Saved<K>>> = Vec::with_capacity(entries.len());
         if entries.is_empty() {
             blocks.extend(encode(None, None).into_iter().map(Arc::new));

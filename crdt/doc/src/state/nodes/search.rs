@@ -219,7 +219,8 @@ impl Table {
             if let Some(container) = node.own_container() {
                 container.for_each_dot(&mut |dot| index.add(dot.into(), number));
             }
-            if let Some(own) = node.text() {
+            // The texts of a compact file have an index of their own.
+            if let Some(own) = node.text().filter(|own| !own.text.has_past_apart()) {
                 own.text.for_each_event_run(&mut |events| index.add(events, number));
             }
             if node.key.ty == ContainerType::List {

@@ -6,24 +6,28 @@
 //! long  = body: ids     rest: packed visible text  [history]
 //! ```
 //!
+//! In a compact file, `ids` is 0 for a text whose past is apart. The last nested block has the histories of such short
+//! texts, and a long one has nested blocks of its own.
+//!
 //! A long text has a nested block of its own, so that using or changing its neighbours costs nothing for it. A text
 //! stays here until an edit or a merge names it, and is then *claimed* by its node.
 
 use std::sync::{Arc, OnceLock};
 
 use crdt_core::Span;
-use crdt_core::codec::{Decode, DecodeError, Encode, Reader};
+use crdt_core::codec::{Decode, DecodeError, Reader};
 use crdt_core::internal::sorted::SortedSet;
 
 use super::children::first_not_before;
-use super::closed::{File, Origin};
+use super::closed::Origin;
 use super::events::{EventIndex, IndexBuilder};
 use super::node::NodeText;
 use super::saved::{Directory, Saved};
 use crate::compress::Compressed;
-use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock};
+use crate::compress::file::File;
+use crate::compress::file_block::{BlockReader, FileBlock};
 use crate::state::path::{Key, Path};
-use crate::text::{CharacterIds, Standalone, Text};
+use crate::text::{CharacterIds, Histories, Past, Text};
 
 #[derive(Clone, Debug)]
 pub(super) struct StoredTexts {
@@ -215,6 +219,8 @@ impl StoredTexts {
                 // A long text is decoded only if its block lists one of the events.
                 Form::Long(long) if long.text.get().is_none() => {
                     if let Some(block) = long.block.get() {
+                        // A past that is apart lists none, and is asked later.
+                        is_candidate = !block.nested().is_empty();
                         block.for_each_span(false, Some(self.file.damage()), &mut |own| {
                             is_candidate |= overlaps(own)
                         });
@@ -234,21 +240,35 @@ impl StoredTexts {
             for (position, block) in (0..).zip(&self.blocks) {
                 let add = &mut |events| index.add(events, position);
                 block.saved.block.for_each_span(false, Some(self.file.damage()), add);
+                for histories in histories_in(&block.saved.block) {
+                    Histories::for_each_span(histories, &self.file, add);
+                }
             }
             index.finish()
         })
     }
 }
 
-fn read_block(saved: &Saved<Path>, file: &File) -> Result<Vec<StoredText>, DecodeError> {
+/// The blocks with the histories of a block's texts, in a compact file.
+fn histories_in(block: &FileBlock) -> impl Iterator<Item = &FileBlock> {
+    let parts = block.nested().split_last().filter(|_| block.is_compact());
+    parts
+        .into_iter()
+        .flat_map(|(shared, long)| long.iter().filter_map(|long| long.nested().first()).chain([shared]))
+}
+
+fn read_block(saved: &Saved<Path>, file: &Arc<File>) -> Result<Vec<StoredText>, DecodeError> {
     saved.block.read(|r| {
         let visible = Compressed::read(&mut r.rest)?;
         let mut visible = Reader::new(&visible, &[]);
+        let shared = saved.block.nested().last().filter(|_| saved.block.is_compact());
+        let shared = shared.map(|block| Histories::new(block.clone(), file));
+        let mut pasts = (0..).map_while(|index| Some(Past::of_short(shared.as_ref()?, index)));
         // An entry takes at least four bytes.
         let mut texts: Vec<StoredText> = Vec::with_capacity(saved.len.min(r.body.remaining() / 4));
         for _ in 0..saved.len {
             let path = Path::decode(&mut r.body)?;
-            let form = read_text(r, &mut visible, file)?;
+            let form = read_text(r, &mut visible, &mut pasts, file)?;
             if texts.last().map_or(path != saved.first, |last| last.path >= path) {
                 return Err(r.body.invalid("texts must be sorted by path"));
             }
@@ -257,82 +277,38 @@ fn read_block(saved: &Saved<Path>, file: &File) -> Result<Vec<StoredText>, Decod
         if texts.last().is_none_or(|last| last.path != saved.last) {
             return Err(r.body.invalid("a block does not match its directory"));
         }
+        if shared.is_some() {
+            r.nested()?;
+        }
         visible.end()?;
         Ok(texts)
     })
 }
 
-fn read_text(r: &mut BlockReader<'_>, visible: &mut Reader<'_>, file: &File) -> Result<Form, DecodeError> {
+fn read_text(
+    r: &mut BlockReader<'_>,
+    visible: &mut Reader<'_>,
+    pasts: &mut impl Iterator<Item = Past>,
+    file: &File,
+) -> Result<Form, DecodeError> {
     if bool::decode(&mut r.body)? {
         return Ok(Form::Long(Box::new(Long { block: r.nested()?.into(), text: OnceLock::new() })));
     }
     let bytes = visible.raw(usize::try_from(r.body.u64()?).unwrap_or(usize::MAX))?;
+    if r.body.skip_zero() {
+        let past = pasts.next().ok_or_else(|| r.body.invalid("a text lacks its history"))?;
+        return Text::with_past(bytes, past).map(Form::Short);
+    }
     let ids = CharacterIds::decode(&mut r.body, file.version(), file.horizon())?;
     ids.into_text(bytes, &mut r.body, file.damage()).map(Form::Short)
 }
 
-fn read_long(block: &FileBlock, file: &File) -> Result<Text, DecodeError> {
+fn read_long(block: &FileBlock, file: &Arc<File>) -> Result<Text, DecodeError> {
     block.read(|r| {
+        if block.is_compact() && r.body.skip_zero() {
+            return Text::with_past(&Compressed::read(&mut r.rest)?, Past::of_long(r, file)?);
+        }
         let ids = CharacterIds::decode(&mut r.body, file.version(), file.horizon())?;
         ids.into_text(&Compressed::read(&mut r.rest)?, &mut r.rest, file.damage())
     })
-}
-
-/// Builds the block of some texts, which are added in the order of their paths.
-#[derive(Debug)]
-pub(super) struct TextBlockWriter {
-    out: BlockWriter,
-    visible: Vec<u8>,
-    len: usize,
-    first: Path,
-}
-
-impl TextBlockWriter {
-    pub(super) fn new(first: Path) -> Self {
-        TextBlockWriter { out: BlockWriter::new(), visible: Vec::new(), len: 0, first }
-    }
-
-    /// Adds a long text that has been encoded before.
-    pub(super) fn push_block(&mut self, path: &Path, block: &FileBlock) {
-        self.len += 1;
-        path.encode(&mut self.out.body);
-        true.encode(&mut self.out.body);
-        self.out.nest(block.clone());
-    }
-
-    /// Adds a text, and returns its own block if it is long.
-    pub(super) fn push(&mut self, path: &Path, text: &Text, history: &Standalone) -> Option<FileBlock> {
-        if !history.is_short(text) {
-            let block = write_long(text, history);
-            self.push_block(path, &block);
-            return Some(block);
-        }
-        self.len += 1;
-        path.encode(&mut self.out.body);
-        false.encode(&mut self.out.body);
-        let start = self.visible.len();
-        text.for_each_chunk(|chunk| self.visible.extend_from_slice(chunk.as_bytes()));
-        self.out.body.u64((self.visible.len() - start) as u64);
-        write_ids(text, history, &mut self.out);
-        self.out.body.raw(history.sections());
-        None
-    }
-
-    pub(super) fn finish(mut self, last: Path) -> Saved<Path> {
-        Compressed::new(self.visible).encode(&mut self.out.rest);
-        Saved { first: self.first, last, len: self.len, dots: 0, block: self.out.finish() }
-    }
-}
-
-fn write_ids(text: &Text, history: &Standalone, out: &mut BlockWriter) {
-    history.encode_ids(&mut out.body);
-    text.for_each_event_run(&mut |events| out.note(events));
-}
-
-fn write_long(text: &Text, history: &Standalone) -> FileBlock {
-    let mut out = BlockWriter::new();
-    write_ids(text, history, &mut out);
-    Compressed::new(text.to_string().into_bytes()).encode(&mut out.rest);
-    out.rest.raw(history.sections());
-    out.finish()
 }

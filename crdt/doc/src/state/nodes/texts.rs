@@ -13,11 +13,12 @@ use super::Nodes;
 use super::children;
 use super::node::{NodeIdx, NodeText};
 use super::saved::{BlockKey, Saved};
-use super::stored_texts::{Position, StoredText, StoredTexts, TextBlockWriter};
+use super::stored_texts::{Position, StoredText, StoredTexts};
 use super::table::Table;
-use crate::compress::file_block::{BlockWriter, FileBlock};
+use super::text_block::TextBlockWriter;
+use crate::compress::file_block::{BlockWriter, FileBlock, SaveMode};
 use crate::state::path::{Key, Path};
-use crate::text::{Standalone, Text};
+use crate::text::{SavedHistory, Text};
 
 /// Texts with their paths, in the order of those.
 pub(crate) type TouchedTexts<'a> = SmallVec<[(Path, &'a Text); 1]>;
@@ -179,16 +180,22 @@ impl<'a> Texts<'a> {
     }
 
     /// Writes the directory of the texts to an indexed file. `history` encodes the history of one that has changed.
-    pub(super) fn save(self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> Standalone) {
+    pub(super) fn save(self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> SavedHistory) {
+        let mode = out.mode();
         let encode =
-            |from: Option<&Path>, to: Option<&Path>| self.encode(PathRange::Between(from, to), history);
-        let directory = self.0.open_texts.saved_directory().updated(&encode);
+            |from: Option<&Path>, to: Option<&Path>| self.encode(PathRange::Between(from, to), mode, history);
+        let directory = self.0.open_texts.saved_directory().updated(mode, &encode);
         out.body.u64(directory.blocks().len() as u64);
         directory.write(out);
         self.0.open_texts.note_saved(directory);
     }
 
-    fn encode(self, range: PathRange<'_>, history: &dyn Fn(&Path, &Text) -> Standalone) -> Vec<Saved<Path>> {
+    fn encode(
+        self,
+        range: PathRange<'_>,
+        mode: SaveMode,
+        history: &dyn Fn(&Path, &Text) -> SavedHistory,
+    ) -> Vec<Saved<Path>> {
         let mut blocks = Vec::new();
         // The block that is being written, and the path of its latest text.
         let mut open: Option<(TextBlockWriter, Cow<'_, Path>)> = None;
@@ -197,13 +204,13 @@ impl<'a> Texts<'a> {
                 Some((writer, _)) if !path.is_boundary() => writer,
                 ended => {
                     blocks.extend(ended.map(|(writer, last)| writer.finish(last.into_owned())));
-                    TextBlockWriter::new(path.clone().into_owned())
+                    TextBlockWriter::new(path.clone().into_owned(), mode)
                 }
             };
-            if let Some(block) = source.block().and_then(OnceLock::get) {
+            if let Some(block) = source.block().and_then(OnceLock::get).filter(|block| mode.can_copy(block)) {
                 writer.push_block(&path, block);
             } else if let Some(text) = source.text()
-                && let Some(block) = writer.push(&path, text, &history(&path, text))
+                && let Some(block) = writer.push(&path, text, history(&path, text))
                 && let Some(kept) = source.block()
             {
                 kept.get_or_init(|| block);

@@ -11,6 +11,7 @@ use crdt_core::{Dot, ReplicaId, Span};
 use crate::graph::LinearOrder;
 
 use super::replay::Replay;
+use super::segment::Segment;
 use crate::text::compact::appended::{Appended, Ids};
 use crate::text::core::Core;
 use crate::text::oplog::OpKind;
@@ -218,31 +219,39 @@ pub(in crate::text) fn decode_appended(
     (left == 0 && events.end().is_ok()).then(|| Appended::new(visible, ids))
 }
 
-/// Reads what [`encode`] wrote: replays the operations, and then fills in the text. Names are in the brief form,
-/// except in old files.
+/// Reads what [`encode`] wrote: replays the operations and the later `segments`, and then fills in the text. Names are
+/// in the brief form, except in old files.
 pub(in crate::text) fn decode(
     bytes: &[u8],
     compact_ids: bool,
     visible: &str,
     deleted: &str,
+    segments: &[Segment],
     linear_order: &LinearOrder,
     replicas: &[ReplicaId],
 ) -> Result<Core, DecodeError> {
     let Stored { flags, events, places, ids } = Stored::read(bytes, linear_order)?;
     let [places, ids] = [places, ids].map(|bytes| Reader::new(bytes, replicas));
     let ids = if compact_ids { ids.in_compact() } else { ids };
-    let chars = Extent::of(visible).chars() + Extent::of(deleted).chars();
+    let visible_chars = Extent::of(visible).chars();
+    let deleted_later: usize = segments.iter().map(|segment| Extent::of(segment.deleted()).chars()).sum();
+    let chars = visible_chars + Extent::of(deleted).chars() + deleted_later;
     let mut decoder = Decoder { core: Core::blank(), events, places, ids, at: 0, left: chars };
     flags.iter().try_for_each(|flags| decoder.op(*flags))?;
     decoder.events.end().and(decoder.places.end()).and(decoder.ids.end())?;
-    let mut core = decoder.core;
-    if decoder.left > 0 || core.sequence.total().chars() != Extent::of(visible).chars() {
-        return Err(decoder.places.invalid("the text does not match its history"));
+    let mut deleted = deleted_pieces(&decoder.core, deleted);
+    for segment in segments {
+        decoder.append(segment, &mut deleted).ok_or_else(|| decoder.places.invalid(MISMATCH))?;
     }
-    let deleted = deleted_pieces(&core, deleted);
+    let mut core = decoder.core;
+    if decoder.left > 0 || core.sequence.total().chars() != visible_chars {
+        return Err(decoder.places.invalid(MISMATCH));
+    }
     core.fill(visible, deleted);
     Ok(core)
 }
+
+const MISMATCH: &str = "the text does not match its history";
 
 struct Decoder<'a> {
     core: Core,
@@ -264,6 +273,35 @@ impl Decoder<'_> {
             kind if kind == DELETE | BACK => self.delete_at(id, len, true),
             kind => self.by_id(at, len, kind),
         }
+    }
+
+    /// Replays a segment, and adds the text that it deletes to `deleted`. Returns `None` if it does not fit.
+    fn append<'s>(&mut self, segment: &'s Segment, deleted: &mut Vec<(Id, &'s str)>) -> Option<()> {
+        self.core.sequence.build_index();
+        let mut characters = segment.deleted().split_inclusive(|_| true);
+        for &(at, op) in segment.ops() {
+            let author = self.core.id(at).replica;
+            if self.core.log.bounds(author).is_some_and(|(_, last)| last >= at.seq) {
+                return None;
+            }
+            let Op::Delete { target, len, back } = op else {
+                self.take(op.len()).ok()?;
+                self.core.apply_blank(at, op)?;
+                continue;
+            };
+            let shown_before = self.core.sequence.total().chars();
+            self.core.apply_blank(at, op)?;
+            // A character that was deleted twice would get its text twice.
+            if (shown_before - self.core.sequence.total().chars()) as u64 != len {
+                return None;
+            }
+            let target = self.core.id(target);
+            for offset in 0..len {
+                let seq = if back { target.seq - offset } else { target.seq + offset };
+                deleted.push((Id { seq, ..target }, characters.next()?));
+            }
+        }
+        characters.next().is_none().then_some(())
     }
 
     /// A position, relative to the end of the last operation.

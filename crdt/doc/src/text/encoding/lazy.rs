@@ -12,10 +12,13 @@ use crate::compress::damage::Damage;
 use crate::graph::{LinearOrder, StoredGraph};
 
 use super::columns;
+use super::past::Past;
+use super::segment::Segment;
 use crate::text::Text;
 use crate::text::compact::{Flat, MAX_SHORT};
 use crate::text::core::Core;
 use crate::text::gc::history;
+use crate::text::present::Present;
 use crate::text::representation::Representation;
 use crate::text::rope::btree::BTree;
 use crate::text::rope::flat::FlatIndex;
@@ -78,19 +81,82 @@ impl TextSource {
             Events::Turns(turns) => Cow::Owned(LinearOrder::new(turns.clone())),
         }
     }
+
+    /// Whether a history may have some of these events.
+    fn has_some_of(&self, span: &Span) -> bool {
+        let overlaps = |known: &Span| known.after.max(span.after) < known.to.min(span.to);
+        match (&self.events, self.replicas.binary_search(&span.replica)) {
+            (_, Err(_)) => false,
+            (Events::File(graph), Ok(at)) => overlaps(&graph.events()[at]),
+            // Many turns are searched faster once they are decoded.
+            (Events::Turns(turns), Ok(_)) => {
+                turns.len() > MAX_SCANNED
+                    || turns.iter().any(|turn| turn.replica == span.replica && overlaps(turn))
+            }
+        }
+    }
+
+    /// The events of each operation in the section of a history that has those.
+    pub(super) fn events(&self, ops: &[u8]) -> Result<Vec<Span>, DecodeError> {
+        if self.is_shallow {
+            history::events(ops, self.remembered(), &self.replicas)
+        } else {
+            columns::events(ops, &self.linear_order())
+        }
+    }
+
+    /// Decodes the two sections of a history, and what was appended to it.
+    pub(super) fn decode(
+        &self,
+        [first, second]: [&[u8]; 2],
+        segments: &[Segment],
+        visible: &str,
+    ) -> Result<Text, DecodeError> {
+        let TextSource { replicas, is_shallow, short, .. } = self;
+        if *is_shallow {
+            return history::decode(first, *short, second, visible, self.remembered(), replicas)
+                .map(Text::of_core);
+        }
+        let order = &*self.linear_order();
+        if second.is_empty()
+            && segments.is_empty()
+            && let Some(appended) = columns::decode_appended(first, visible, order)
+        {
+            return Ok(Text(Representation::Appended(Box::new(appended))));
+        }
+        columns::decode(first, *short, visible, utf8(second)?, segments, order, replicas).map(Text::of_core)
+    }
 }
 
 /// A text whose history is not decoded yet.
 #[derive(Clone, Debug)]
 pub(in crate::text) struct LazyText {
     visible: Box<str>,
-    /// Two [`Compressed`] sections as they are in the file: the operations and the deleted text, or in a shallow
-    /// file the order of all characters and the operations.
-    history: SmallVec<[u8; 16]>,
-    source: Arc<TextSource>,
+    history: Undecoded,
     decoded: OnceLock<Box<Text>>,
     /// Finds places in a long text; built when first needed.
     sections: OnceLock<Box<FlatIndex>>,
+}
+
+#[derive(Clone, Debug)]
+enum Undecoded {
+    /// Two [`Compressed`] sections as they are in the file: the operations and the deleted text, or in a shallow
+    /// file the order of all characters and the operations.
+    Sections(SmallVec<[u8; 16]>, Arc<TextSource>),
+    /// The past in a compact file, and the present once it has been needed.
+    Apart(Box<Past>, OnceLock<Option<Box<Present>>>),
+}
+
+impl Text {
+    /// A text of a compact file.
+    pub(crate) fn with_past(visible: &[u8], past: Past) -> Result<Text, DecodeError> {
+        let history = Undecoded::Apart(Box::new(past), OnceLock::new());
+        Ok(Text(Representation::Stored(Box::new(LazyText::new(utf8(visible)?, history)))))
+    }
+}
+
+fn utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
+    str::from_utf8(bytes).map_err(|_| DecodeError::Invalid { at: 0, what: "text is not UTF-8" })
 }
 
 impl Pieces for LazyText {
@@ -113,13 +179,32 @@ impl LazyText {
         let mut end = r.clone();
         Compressed::skip(&mut end)?;
         Compressed::skip(&mut end)?;
-        Ok(LazyText {
-            visible: visible.into(),
-            history: SmallVec::from_slice(r.raw(end.position() - r.position())?),
-            source: Arc::clone(source),
-            decoded: OnceLock::new(),
-            sections: OnceLock::new(),
-        })
+        let sections = SmallVec::from_slice(r.raw(end.position() - r.position())?);
+        Ok(LazyText::new(visible, Undecoded::Sections(sections, Arc::clone(source))))
+    }
+
+    fn new(visible: &str, history: Undecoded) -> LazyText {
+        LazyText { visible: visible.into(), history, decoded: OnceLock::new(), sections: OnceLock::new() }
+    }
+
+    pub(in crate::text) fn past(&self) -> Option<&Past> {
+        if let Undecoded::Apart(past, _) = &self.history { Some(past) } else { None }
+    }
+
+    /// The present, if the file has a layout for it, and the history has not been decoded anyway.
+    pub(in crate::text) fn present(&self) -> Option<&Present> {
+        let Undecoded::Apart(past, present) = &self.history else { return None };
+        if self.decoded.get().is_some() {
+            return None;
+        }
+        present.get_or_init(|| Present::new(past, &self.visible)).as_deref()
+    }
+
+    /// Like [`present`](Self::present), but moves the result out.
+    pub(in crate::text) fn take_present(&mut self) -> Option<Box<Present>> {
+        self.present()?;
+        let Undecoded::Apart(_, present) = &mut self.history else { return None };
+        present.take()?
     }
 
     pub(in crate::text) fn visible(&self) -> &str {
@@ -141,33 +226,29 @@ impl LazyText {
     }
 
     /// Whether the text may have some of these events.
-    pub(in crate::text) fn has_some_of(&self, span: &Span) -> bool {
-        let overlaps = |known: &Span| known.after.max(span.after) < known.to.min(span.to);
-        match (&self.source.events, self.source.replicas.binary_search(&span.replica)) {
-            (_, Err(_)) => false,
-            (Events::File(graph), Ok(at)) => overlaps(&graph.events()[at]),
-            // Many turns are searched faster once they are decoded.
-            (Events::Turns(turns), Ok(_)) => {
-                turns.len() > MAX_SCANNED
-                    || turns.iter().any(|turn| turn.replica == span.replica && overlaps(turn))
-            }
+    pub(in crate::text) fn has_some_of(&self, spans: &[Span]) -> bool {
+        match &self.history {
+            Undecoded::Sections(_, source) => spans.iter().any(|span| source.has_some_of(span)),
+            Undecoded::Apart(past, _) => past.may_have(spans),
         }
     }
 
     /// The turns and the sections of a standalone history.
     pub(super) fn standalone(&self) -> Option<(&[Span], &[u8])> {
-        let Events::Turns(turns) = &self.source.events else { return None };
-        Some((turns, &self.history))
+        let Undecoded::Sections(sections, source) = &self.history else { return None };
+        let Events::Turns(turns) = &source.events else { return None };
+        Some((turns, sections))
     }
 
     /// The sections of the history, if they are those of a file with exactly these events.
     pub(in crate::text) fn history_among(&self, events: &[Span]) -> Option<[Compressed; 2]> {
+        let Undecoded::Sections(sections, source) = &self.history else { return None };
         // Comparing more events for each text could take longer than encoding it.
-        let is_worthwhile = self.source.short && events.len() <= self.history.len();
-        if !matches!(&self.source.events, Events::File(graph) if is_worthwhile && graph.events() == events) {
+        let is_worthwhile = source.short && events.len() <= sections.len();
+        if !matches!(&source.events, Events::File(graph) if is_worthwhile && graph.events() == events) {
             return None;
         }
-        let mut r = Reader::new(&self.history, &[]);
+        let mut r = Reader::new(sections, &[]);
         Some([Compressed::decode(&mut r).ok()?, Compressed::decode(&mut r).ok()?])
     }
 
@@ -183,7 +264,11 @@ impl LazyText {
 
     /// Like [`decoded`](Self::decoded), but keeps the result only if decoding it again could take long.
     pub(in crate::text) fn decoded_once(&self) -> Cow<'_, Text> {
-        if self.decoded.get().is_none() && self.is_short() && self.history.len() <= MAX_SHORT {
+        let has_short_history = match &self.history {
+            Undecoded::Sections(sections, _) => sections.len() <= MAX_SHORT,
+            Undecoded::Apart(past, _) => !past.has_layout(),
+        };
+        if self.decoded.get().is_none() && self.is_short() && has_short_history {
             Cow::Owned(self.decode_or_empty())
         } else {
             Cow::Borrowed(self.decoded())
@@ -197,7 +282,7 @@ impl LazyText {
 
     /// Decodes the history now; returns whether that succeeded, and will succeed again after more edits and a save.
     pub(in crate::text) fn is_readable(&self) -> bool {
-        let Ok(text) = self.decode() else { return false };
+        let Some(text) = self.decode() else { return false };
         let is_forged = text.compact().is_none() && text.core().has_forged_neighbours();
         self.decoded.get_or_init(|| packed(text));
         !is_forged
@@ -205,50 +290,53 @@ impl LazyText {
 
     /// The events of each operation. This is much faster than decoding the history, as it replays nothing.
     pub(in crate::text) fn events(&self) -> Vec<Span> {
-        self.or_empty(self.decode_events())
-    }
-
-    fn or_empty<T: Default>(&self, decoded: Result<T, DecodeError>) -> T {
-        self.source.damage.or_empty(decoded, &|w| {
-            w.str(&self.visible);
-            w.raw(&self.history);
-        })
-    }
-
-    fn decode_events(&self) -> Result<Vec<Span>, DecodeError> {
-        let source @ TextSource { replicas, is_shallow, .. } = &*self.source;
-        let mut r = Reader::new(&self.history, &[]);
-        if *is_shallow {
-            Compressed::skip(&mut r)?;
-            history::events(&Compressed::read(&mut r)?, source.remembered(), replicas)
-        } else {
-            columns::events(&Compressed::read(&mut r)?, &source.linear_order())
+        match &self.history {
+            Undecoded::Apart(past, _) => past.events(),
+            Undecoded::Sections(sections, source) => {
+                let events = self.read_sections(sections, source, |r| {
+                    if source.is_shallow {
+                        Compressed::skip(r)?;
+                    }
+                    source.events(&Compressed::read(r)?)
+                });
+                events.unwrap_or_default()
+            }
         }
+    }
+
+    /// Returns `None` and records the damage if the sections are malformed.
+    fn read_sections<T>(
+        &self,
+        sections: &[u8],
+        source: &TextSource,
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
+    ) -> Option<T> {
+        source.damage.or_empty(read(&mut Reader::new(sections, &[])).map(Some), &|w| {
+            w.str(&self.visible);
+            w.raw(sections);
+        })
     }
 
     /// A malformed history gives an empty text in the full representation, which alone tolerates edits at positions
     /// that only the visible text had.
     fn decode_or_empty(&self) -> Text {
-        self.or_empty(self.decode().map(Some)).unwrap_or_else(|| Text::of_core(Core::default()))
+        self.decode().unwrap_or_else(|| Text::of_core(Core::default()))
     }
 
-    fn decode(&self) -> Result<Text, DecodeError> {
-        let source @ TextSource { replicas, is_shallow, short, .. } = &*self.source;
-        let mut r = Reader::new(&self.history, &[]);
-        let (first, second) = (Compressed::read(&mut r)?, Compressed::read(&mut r)?);
-        if *is_shallow {
-            let core =
-                history::decode(&first, *short, &second, &self.visible, source.remembered(), replicas)?;
-            return Ok(Text::of_core(core));
+    fn decode(&self) -> Option<Text> {
+        match &self.history {
+            Undecoded::Sections(sections, source) => self.read_sections(sections, source, |r| {
+                source.decode([&Compressed::read(r)?, &Compressed::read(r)?], &[], &self.visible)
+            }),
+            Undecoded::Apart(past, present) => {
+                if let Some(Some(present)) = present.get() {
+                    return Some(present.open());
+                }
+                // The layout keeps the value of a text whose past is damaged.
+                let whole = past.open(&self.visible, Segment::default(), None);
+                whole.or_else(|| past.present(&self.visible).map(Text::of_core))
+            }
         }
-        let order = &*source.linear_order();
-        if second.is_empty()
-            && let Some(appended) = columns::decode_appended(&first, &self.visible, order)
-        {
-            return Ok(Text(Representation::Appended(Box::new(appended))));
-        }
-        let deleted = str::from_utf8(&second).map_err(|_| r.invalid("text is not UTF-8"))?;
-        columns::decode(&first, *short, &self.visible, deleted, order, replicas).map(Text::of_core)
     }
 }
 

@@ -17,6 +17,7 @@ use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
+use super::histories::History;
 use super::lazy::{LazyText, TextSource};
 use super::{columns, order};
 use crate::compress::damage::Damage;
@@ -31,7 +32,7 @@ use crate::text::representation::Representation;
 use crate::text::{Text, small};
 
 /// The most bytes of a text that shares its block with others.
-const MAX_SHARING: usize = small(2048, 48);
+pub(super) const MAX_SHARING: usize = small(2048, 48);
 /// The most bytes of an appended text, other than the order of a list.
 const MAX_APPENDED: usize = 2048;
 
@@ -56,7 +57,7 @@ impl Text {
     /// Encodes the history. `anchors` returns the characters to which marks are anchored.
     pub(crate) fn standalone(&self, horizon: &VersionVector, anchors: &dyn Fn() -> DotRanges) -> Standalone {
         if !horizon.is_empty() {
-            return Standalone::shallow(&self.decoded().settled(), horizon, &anchors());
+            return Standalone::of(shallow(&self.decoded().settled(), horizon, &anchors()));
         }
         if let Some((turns, sections)) = self.stored().and_then(LazyText::standalone) {
             let ids = CharacterIds(Kind::Turns { turns: turns.to_vec(), is_shallow: false });
@@ -68,10 +69,7 @@ impl Text {
         }
         let core = text.settled();
         let turns = order::turns(&core);
-        match appended_ids(&core, &turns).filter(|_| Appended::can_hold(&text.to_string())) {
-            Some(ids) => Standalone::appended(ids),
-            None => Standalone::full(&core, turns),
-        }
+        Standalone::if_appended(&text, &core, &turns).unwrap_or_else(|| Standalone::of(full(&core, turns)))
     }
 }
 
@@ -88,34 +86,38 @@ fn appended_ids(core: &Core, turns: &[Span]) -> Option<Ids> {
     last.map(|_| ids)
 }
 
+pub(super) fn full(core: &Core, turns: Vec<Span>) -> History {
+    let (ops, deleted) = columns::encode(core, &LinearOrder::new(turns.clone()), &authors_of(&turns));
+    History { turns, is_shallow: false, sections: [ops, deleted.into_bytes()] }
+}
+
+pub(super) fn shallow(core: &Core, horizon: &VersionVector, anchors: &DotRanges) -> History {
+    let pieces = core.needed(anchors);
+    // One replica of the horizon tells the text that the history of its document is incomplete.
+    let authors = pieces.iter().map(|piece| core.dot(piece.first).replica);
+    let authors = authors.chain(horizon.iter().take(1).map(|(replica, _)| replica));
+    let mut ends = SortedMap::new();
+    ends.extend(authors.map(|author| (author, horizon.get(author))));
+    ends.extend(core.events().map(|span| (span.replica, span.to)));
+    let turn = |(replica, to): (ReplicaId, u64)| Span { replica, after: horizon.get(replica).min(to), to };
+    let turns: Vec<Span> = ends.into_iter().map(turn).collect();
+    let sections = history::encode(core, &pieces, &turns, &authors_of(&turns));
+    History { turns, is_shallow: true, sections }
+}
+
 impl Standalone {
-    fn appended(ids: Ids) -> Standalone {
+    pub(super) fn appended(ids: Ids) -> Standalone {
         Standalone { ids: CharacterIds(Kind::Appended(ids)), sections: Vec::new() }
     }
 
-    fn full(core: &Core, turns: Vec<Span>) -> Standalone {
-        let (ops, deleted) = columns::encode(core, &LinearOrder::new(turns.clone()), &authors_of(&turns));
-        Standalone::of(turns, false, [Compressed::numbers(ops), Compressed::new(deleted.into_bytes())])
+    pub(super) fn if_appended(text: &Text, core: &Core, turns: &[Span]) -> Option<Standalone> {
+        appended_ids(core, turns).filter(|_| Appended::can_hold(&text.to_string())).map(Standalone::appended)
     }
 
-    fn shallow(core: &Core, horizon: &VersionVector, anchors: &DotRanges) -> Standalone {
-        let pieces = core.needed(anchors);
-        // One replica of the horizon tells the text that the history of its document is incomplete.
-        let authors = pieces.iter().map(|piece| core.dot(piece.first).replica);
-        let authors = authors.chain(horizon.iter().take(1).map(|(replica, _)| replica));
-        let mut ends = SortedMap::new();
-        ends.extend(authors.map(|author| (author, horizon.get(author))));
-        ends.extend(core.events().map(|span| (span.replica, span.to)));
-        let turn =
-            |(replica, to): (ReplicaId, u64)| Span { replica, after: horizon.get(replica).min(to), to };
-        let turns: Vec<Span> = ends.into_iter().map(turn).collect();
-        let [places, ops] = history::encode(core, &pieces, &turns, &authors_of(&turns));
-        Standalone::of(turns, true, [Compressed::numbers(places), Compressed::new(ops)])
-    }
-
-    fn of(turns: Vec<Span>, is_shallow: bool, sections: [Compressed; 2]) -> Standalone {
+    fn of(History { turns, is_shallow, sections: [first, second] }: History) -> Standalone {
         let mut w = Writer::new();
-        sections.iter().for_each(|section| section.encode(&mut w));
+        Compressed::numbers(first).encode(&mut w);
+        Compressed::new(second).encode(&mut w);
         Standalone { ids: CharacterIds(Kind::Turns { turns, is_shallow }), sections: w.into_body() }
     }
 
@@ -137,13 +139,7 @@ impl Standalone {
             }
             Kind::Turns { turns, is_shallow } => {
                 w.u64(turns.len() as u64 * 2 + 1);
-                let mut ends = SortedMap::new();
-                for turn in turns {
-                    let previous = ends.insert(turn.replica, turn.to).unwrap_or(0);
-                    w.replica(turn.replica);
-                    w.u64(if *is_shallow { 0 } else { turn.after - previous });
-                    w.u64(turn.len());
-                }
+                encode_turns(turns, *is_shallow, w, &mut Writer::replica);
             }
         }
     }
@@ -155,7 +151,7 @@ impl Standalone {
 }
 
 /// The replicas of some spans, sorted and each once.
-fn authors_of(spans: &[Span]) -> Vec<ReplicaId> {
+pub(super) fn authors_of(spans: &[Span]) -> Vec<ReplicaId> {
     let mut authors: Vec<ReplicaId> = spans.iter().map(|span| span.replica).collect();
     authors.lean_sort_unstable();
     authors.dedup();
@@ -173,7 +169,8 @@ impl CharacterIds {
         match head & 1 {
             0 if is_shallow => Err(r.invalid("a text of a shallow file lacks its layout")),
             0 => decode_appended(head / 2, r, version).map(Kind::Appended),
-            _ => decode_turns(head / 2, r, version, horizon).map(|turns| Kind::Turns { turns, is_shallow }),
+            _ => decode_turns(head / 2, r, &mut |r| r.replica(), version, horizon)
+                .map(|turns| Kind::Turns { turns, is_shallow }),
         }
         .map(CharacterIds)
     }
@@ -223,15 +220,31 @@ fn decode_appended(runs: u64, r: &mut Reader<'_>, version: &VersionVector) -> Re
     Ok(ids)
 }
 
-fn decode_turns(
+pub(super) fn encode_turns(
+    turns: &[Span],
+    is_shallow: bool,
+    w: &mut Writer,
+    name: &mut dyn FnMut(&mut Writer, ReplicaId),
+) {
+    let mut ends = SortedMap::new();
+    for turn in turns {
+        let previous = ends.insert(turn.replica, turn.to).unwrap_or(0);
+        name(w, turn.replica);
+        w.u64(if is_shallow { 0 } else { turn.after - previous });
+        w.u64(turn.len());
+    }
+}
+
+pub(super) fn decode_turns(
     count: u64,
     r: &mut Reader<'_>,
+    writer: &mut dyn FnMut(&mut Reader<'_>) -> Result<ReplicaId, DecodeError>,
     version: &VersionVector,
     horizon: &VersionVector,
 ) -> Result<Vec<Span>, DecodeError> {
     let (mut turns, mut ends, mut events) = (Vec::<Span>::new(), SortedMap::new(), 0_u64);
     for _ in 0..count {
-        let (replica, gap, len) = (r.replica()?, r.u64()?, r.u64()?);
+        let (replica, gap, len) = (writer(r)?, r.u64()?, r.u64()?);
         let end = ends.entry(replica).or_insert_with(|| horizon.get(replica));
         let after = end.saturating_add(gap);
         (*end, events) = (after.saturating_add(len), events.saturating_add(len));

@@ -45,10 +45,12 @@ impl Text {
     /// Whether a character is a tombstone that is still kept, although its expiry event has been
     /// garbage-collected.
     pub(crate) fn is_expired(&self, dot: Dot) -> bool {
-        match self.compact() {
+        // A text with a layout has never been collected.
+        let text = self.for_visible();
+        match text.compact() {
             Some(Compact::Appended(_)) => false,
             Some(Compact::Packed(packed)) => packed.expired().collect::<DotRanges>().contains(dot),
-            None => self.core().forgotten.expired.contains(dot),
+            None => text.core().forgotten.expired.contains(dot),
         }
     }
 

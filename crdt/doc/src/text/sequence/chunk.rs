@@ -311,6 +311,11 @@ impl Chunk {
         count
     }
 
+    /// Whether a chunk that is being built should leave the rest of its room to later edits.
+    pub(in crate::text) fn is_well_filled(&self) -> bool {
+        self.runs.len() >= MAX_RUNS * 2 / 3 || self.chars >= MAX_BYTES / 2
+    }
+
     pub(in crate::text) fn is_big(&self) -> bool {
         self.runs.len() > MAX_RUNS || self.text.len().max(self.chars) > MAX_BYTES && self.runs.len() > 1
     }

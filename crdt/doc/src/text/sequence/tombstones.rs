@@ -7,6 +7,7 @@ use crdt_core::context::DotRanges;
 use crdt_core::{Dot, Span};
 
 use crdt_core::internal::sort::LeanSort;
+use smallvec::SmallVec;
 
 use super::chunk::Id;
 use super::pending_edit::PendingEdit;
@@ -15,29 +16,33 @@ use crate::text::Text;
 impl Text {
     /// Which of two characters comes first, deleted or not; `None` if one is not in this text. `O(log n)`.
     pub(crate) fn order(&self, a: Dot, b: Dot) -> Option<Ordering> {
-        if let Some(compact) = self.compact() {
+        let text = self.for_characters([a.into(), b.into()]);
+        if let Some(compact) = text.compact() {
             return Some(compact.locate(a)?.rank.cmp(&compact.locate(b)?.rank));
         }
         // Deleted characters come before the visible character at their position.
-        let by_position = self.place_of(a)?.cmp(&self.place_of(b)?);
+        let by_position = text.place_of(a)?.cmp(&text.place_of(b)?);
         if by_position.is_ne() {
             return Some(by_position);
         }
-        let core = self.core();
+        let core = text.core();
         core.sequence.order(core.replicas.id(a)?, core.replicas.id(b)?).or(Some(Ordering::Equal))
     }
 
     /// Characters in order, deleted or not, each with the number of visible ones before it, and whether it is
     /// visible; those that are not in this text are left out. `O(log n)` for each, plus sorting.
     pub(crate) fn in_order(&self, dots: impl Iterator<Item = Dot>) -> Vec<(Dot, usize, bool)> {
-        if let Some(compact) = self.compact() {
+        let dots: SmallVec<[Dot; 8]> = dots.collect();
+        let dots = dots.iter().copied();
+        let text = self.for_characters(dots.clone().map(Span::from));
+        if let Some(compact) = text.compact() {
             let mut all: Vec<_> = dots.filter_map(|dot| Some((dot, compact.locate(dot)?))).collect();
             all.lean_sort_unstable_by_key(|(_, found)| found.rank);
             return all.into_iter().map(|(dot, found)| (dot, found.pos, found.is_visible)).collect();
         }
-        let core = self.core();
+        let core = text.core();
         let place = |dot: Dot| {
-            let (at, found) = (self.place_of(dot)?, core.sequence.find(core.replicas.id(dot)?));
+            let (at, found) = (text.place_of(dot)?, core.sequence.find(core.replicas.id(dot)?));
             Some((at, found, dot))
         };
         let mut all: Vec<_> = dots.filter_map(place).collect();
@@ -65,7 +70,8 @@ impl Text {
 
     /// The visible characters of a span, if all of it is here. Costs the runs, and the characters found.
     pub(crate) fn visible_within(&self, span: Span) -> Vec<Dot> {
-        let core = self.core();
+        let text = self.for_characters([span]);
+        let core = text.core();
         let here = core.has_all(span, &DotRanges::new());
         let Some(replica) = core.replicas.get(span.replica).filter(|_| here) else { return Vec::new() };
         let (mut visible, mut seq) = (Vec::new(), span.after + 1);
@@ -84,18 +90,19 @@ impl Text {
 
     /// Whether a character is in a text, or in `coming`.
     pub(crate) fn has(text: Option<&Text>, dot: Dot, coming: Option<&DotRanges>) -> bool {
-        text.is_some_and(|text| text.place_of(dot).is_some())
-            || coming.is_some_and(|coming| coming.contains(dot))
+        coming.is_some_and(|coming| coming.contains(dot))
+            || text.is_some_and(|text| text.place_of(dot).is_some())
     }
 
     /// Whether there are deleted characters between the visible one before `pos` and the one at it. `O(log n)`.
     pub(crate) fn hides_before(&self, pos: usize) -> bool {
-        let core = self.core();
+        let text = self.for_visible();
+        let core = text.core();
         let sequence = &core.sequence;
         let deleted = |place| sequence.stretch(sequence.settle(place)).is_some_and(|run| run.deleted);
         let behind = |pos| sequence.settle(sequence.gap(pos).0);
-        let start = self.pending().view(core).at;
-        match *self.pending() {
+        let start = text.pending().view(core).at;
+        match *text.pending() {
             PendingEdit::Insert { len, .. } if pos > start + len => deleted(behind(pos - len)),
             PendingEdit::Insert { len, place, .. } if pos == start + len => deleted(place),
             PendingEdit::Insert { .. } if pos > start => false,

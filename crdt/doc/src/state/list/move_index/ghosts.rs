@@ -69,8 +69,9 @@ impl Ghosts {
 
     /// Removes those of the placeholders that are here.
     pub(super) fn remove_all(&mut self, placeholders: &SortedSet<Dot>, order: &Text) {
-        // Garbage collection may have dropped some from the order, and a search cannot pass those.
-        if placeholders.len() > self.len() || placeholders.iter().any(|dot| order.place_of(*dot).is_none()) {
+        // Garbage collection may have dropped some from the order, and a search cannot pass those. Looking for an old
+        // placeholder may also open the past of the list, which is not worth it for a few ghosts.
+        if placeholders.len().max(MAX_CHUNK) >= self.len() || placeholders.iter().any(|dot| order.place_of(*dot).is_none()) {
             self.0.iter_mut().for_each(|chunk| chunk.ghosts.retain(|ghost| !placeholders.contains(ghost)));
             return self.recount();
         }
