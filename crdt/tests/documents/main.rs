@@ -13,6 +13,7 @@ mod copies;
 mod cursors;
 mod damaged_files;
 mod defaults;
+mod deleted_records;
 mod delta_sizes;
 mod deprecated;
 mod erasure;

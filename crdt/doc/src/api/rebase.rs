@@ -20,7 +20,8 @@ pub struct Rebase {
 
 impl Rebase {
     pub(super) fn new(stale: &State, onto: Doc) -> Self {
-        Rebase { edits: unsent_edits(stale, onto.state()), moved: moved_by_others(stale, onto.state()), onto }
+        let edits = unsent_edits(&stale.roused(), &onto.state().roused());
+        Rebase { edits, moved: moved_by_others(stale, onto.state()), onto }
     }
 
     /// The edits that the target document lacks, for review.

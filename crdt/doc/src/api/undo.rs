@@ -450,6 +450,7 @@ fn restore_element(
         }
     });
     if copy.is_some() {
+        tx.place(&Path::default()).rouse_records();
         ids.keep_homes_in(tx.doc().state(), list, element);
     }
     if let Some((copy, list)) = copy {

@@ -173,7 +173,11 @@ impl View<'_> {
 
     #[inline]
     pub(crate) fn index_of(&self, element: Dot) -> Option<usize> {
-        self.place_of(element).filter(|(_, is_here)| *is_here).map(|(index, _)| index)
+        let order = self.text()?;
+        let Some(moves) = self.moves() else { return order.position_of(element) };
+        let slot = moves.slot(element);
+        let position = order.position_of(slot)?;
+        (moves.element(slot) == Some(element)).then(|| moves.before(order, position))
     }
 
     /// All placeholders of an element of a list that may still be visible.

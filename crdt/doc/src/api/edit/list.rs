@@ -451,7 +451,7 @@ impl ListMut<'_> {
     pub(super) fn delete_placeholder(&mut self, slot: Dot) {
         let list = self.0.node;
         let mut order = self.order();
-        if let Some((pos, true)) = order.place_of(slot) {
+        if let Some(pos) = order.position_of(slot) {
             order.delete_unrecorded(pos..pos + 1);
             self.0.nodes_mut().note_deleted_placeholders(list, slot.into());
         }

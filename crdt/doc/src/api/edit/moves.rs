@@ -59,6 +59,11 @@ impl Place<'_> {
         settle_links(state, recorder);
     }
 
+    /// Gives a node to each deleted record that was loaded without one.
+    pub(crate) fn rouse_records(&mut self) {
+        self.nodes_mut().rouse_all();
+    }
+
     /// Lets the records that are still lifted go back. Returns whether there were any.
     pub(crate) fn release_all(&mut self) -> bool {
         let lifted = self.nodes().lifted_records();

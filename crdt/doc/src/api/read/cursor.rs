@@ -107,7 +107,7 @@ impl Cursor {
         };
         let Some(anchor) = self.at.anchor() else { return locate(None) };
         let latest = if is_list { ids.element(anchor) } else { ids.character(order.latest_copy(anchor)) };
-        let is_visible = |dot: &Dot| state.place_of(&path, *dot).is_some_and(|(_, visible)| visible);
+        let is_visible = |dot: &Dot| state.index(&path, *dot).is_some();
         if is_visible(&latest) {
             return locate(Some(latest));
         }

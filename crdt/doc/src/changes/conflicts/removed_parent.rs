@@ -165,7 +165,7 @@ impl ConflictFinder<'_> {
 
     /// Whether an element is not in its list.
     pub(super) fn is_gone(&self, list: &Path, element: Dot) -> bool {
-        self.state.place_of(list, element).is_none_or(|(_, here)| !here)
+        self.state.index(list, element).is_none()
     }
 
     /// The removed elements in which a merge changed something, or that it removed.

@@ -1,5 +1,6 @@
 //! Finds the moves to other lists and keys that have not taken effect, and the edits in deleted records.
 
+use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, Hlc};
 
 use crate::changes::change::{Candidate, Conflict, Rule};
@@ -16,10 +17,29 @@ type Found = (Conflict, Vec<Dot>);
 
 impl ConflictFinder<'_> {
     pub(in crate::changes) fn record_conflicts(&self) -> Vec<Conflict> {
-        let mut records = self.state.nodes().records();
+        let nodes = self.state.nodes();
         // The numbers of nodes differ between replicas.
-        self.state.nodes().sort_by_path(&mut records);
-        records.into_iter().filter_map(|record| Some(self.record_conflict(record)?.0)).collect()
+        let mut by_home: SortedMap<Path, Conflict> = SortedMap::new();
+        for record in nodes.records() {
+            if let Some((conflict, _)) = self.record_conflict(record) {
+                by_home.insert(nodes.path(record), conflict);
+            }
+        }
+        for home in nodes.dormant_homes() {
+            if let Some((conflict, _)) = self.dormant_conflict(&home) {
+                by_home.insert(home, conflict);
+            }
+        }
+        by_home.into_values().collect()
+    }
+
+    /// Like [`deletion_conflict`](Self::deletion_conflict), for a record of which only text can be left.
+    fn dormant_conflict(&self, home: &Path) -> Option<Found> {
+        let (_, liveness) = self.state.nodes().moves()?.entry(&Address(home.clone()))?;
+        let (deletion, ..) = liveness.candidates().find(|(.., liveness)| **liveness == Liveness::Deleted)?;
+        let mut lost = self.left_at(home);
+        lost.retain(|(event, _)| !self.state.forgotten().contains(*event));
+        self.loss(&Path::default(), None, deletion, lost)
     }
 
     /// Adds the conflicts of this kind that a merge created.

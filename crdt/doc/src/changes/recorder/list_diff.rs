@@ -112,8 +112,11 @@ impl ListDiff {
         let Some(order) = now.text() else { return Vec::new() };
         let list = now.moves();
         let inserted = self.inserted.into_iter().flat_map(Span::dots).filter(|id| !self.at.contains_key(id));
+        // Finding the place of a placeholder that was deleted long ago would decode the past of the list.
+        let touched =
+            self.at.iter().filter(|(id, stood)| stood.is_some() || order.position_of(**id).is_some());
         let mut all: Vec<Splice> = Vec::new();
-        for (placeholder, pos, is_visible) in order.in_order(self.at.keys().copied().chain(inserted)) {
+        for (placeholder, pos, is_visible) in order.in_order(touched.map(|(id, _)| *id).chain(inserted)) {
             let stood = self.at.get(&placeholder).copied().flatten();
             let stands = element(list, placeholder).filter(|_| is_visible);
             if stood != stands {

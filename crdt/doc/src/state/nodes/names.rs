@@ -67,6 +67,11 @@ impl Nodes {
     }
 
     fn find_child(&mut self, parent: NodeIdx, key: Key) -> NodeIdx {
+        if self.has_moves()
+            && let Some(element) = key.item_name()
+        {
+            self.rouse(parent, element);
+        }
         let branch = self.table.branch(parent);
         let start = self.table.gap_before_name(&branch.children, &key.name);
         let mut is_new = true;

@@ -112,7 +112,9 @@ impl Place<'_> {
     /// Gives a tombstone to each element below this cleared place that still stores a record which is away. That would
     /// count as its content, with which a concurrent move in its list would bring it back.
     pub(in crate::api::edit) fn bury_homes(&mut self) {
-        for absentee in self.nodes().records_below(self.node).absentees {
+        let top = self.node;
+        self.nodes_mut().rouse_below(top);
+        for absentee in self.nodes().records_below(top).absentees {
             let nodes = self.nodes();
             let around = nodes.upwards(absentee).skip(1).take_while(|(node, _)| *node != self.node);
             let Some((element, _)) = around.filter(|(_, parent)| nodes.is_list(*parent)).last() else {

@@ -67,5 +67,7 @@ fn keyed(nodes: &Nodes, (name, guest): (&Name, NodeIdx)) -> (Key, NodeIdx) {
 
 /// Whether what a container stores under a key is a part of its content.
 pub(in crate::state::nodes) fn shows_stored(nodes: &Nodes, parent: NodeIdx, key: &Key) -> bool {
-    key.ty != ContainerType::Moves && nodes.record_stored_at(parent, &key.name, key.ty).is_none()
+    key.ty != ContainerType::Moves
+        && nodes.record_stored_at(parent, &key.name, key.ty).is_none()
+        && !nodes.is_dormant(parent, key)
 }

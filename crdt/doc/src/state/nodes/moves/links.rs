@@ -10,8 +10,10 @@
 //! | `resolve.rs` | chooses the places of the records that a change may have affected, and breaks cycles |
 //! | `update.rs` | keeps the links and the orders of lists in sync with the replicated state |
 //! | `navigate.rs` | goes up and down the document as it is shown |
+//! | `dormant.rs` | loads the links, and leaves out deleted records until they are needed |
 //! | `name_index.rs` | finds records by a name in a container |
 
+mod dormant;
 mod name_index;
 mod navigate;
 mod probe;
@@ -76,6 +78,8 @@ struct Record {
 #[derive(Clone, Debug, Default)]
 pub(in crate::state::nodes) struct Links {
     records: SortedMap<NodeIdx, Box<Record>>,
+    /// The deleted records that have no node yet, each as the list and the element of its home.
+    dormant: SortedSet<(NodeIdx, Dot)>,
     /// The records by the names under which they are guests.
     guests: NameIndex,
     /// The records that are away, by the names of their homes.
@@ -99,7 +103,7 @@ pub(in crate::state::nodes) struct Links {
 impl Links {
     /// Whether a node must keep its number even while it is vacant.
     pub(in crate::state::nodes) fn holds(&self, node: NodeIdx) -> bool {
-        self.records.contains_key(&node) || self.reserved.has_any_in(node)
+        self.records.contains_key(&node) || self.reserved.has_any_in(node) || self.has_dormant_in(node)
     }
 
     /// Makes the records that watch a name resolve again.

@@ -46,12 +46,15 @@ impl State {
 
     /// Divides a path after the innermost record that is away. The first part is empty if there is none.
     pub(crate) fn split_at_record<'p>(&self, path: &'p Path) -> (&'p [Key], &'p [Key]) {
-        let depth = self.nodes.record_on(path).map_or(0, |(_, depth)| depth);
-        path.keys().split_at(depth)
+        let depth = self.nodes.dormant_on(path).or_else(|| Some(self.nodes.record_on(path)?.1));
+        path.keys().split_at(depth.unwrap_or(0))
     }
 
     /// The keys that lead a reader from the root to what is stored at a path; `None` if a record on the way is nowhere.
     pub(crate) fn route<'p>(&self, path: &'p Path) -> Option<Cow<'p, Path>> {
+        if self.nodes.dormant_on(path).is_some() {
+            return None;
+        }
         let Some((record, depth)) = self.nodes.record_on(path) else { return Some(Cow::Borrowed(path)) };
         let mut keys = Vec::new();
         for node in self.nodes.shown_upwards(record).filter(|node| *node != NodeIdx::ROOT) {
@@ -64,7 +67,7 @@ impl State {
 
     /// The texts and lists that are stored at a path and below it, without those of the records that have left.
     pub(crate) fn texts_within(&self, top: &Path) -> impl Iterator<Item = (Path, &Text)> {
-        let has_left = |path: &Path| self.nodes.record_on(path).is_some_and(|(_, depth)| depth > top.depth());
+        let has_left = |path: &Path| self.split_at_record(path).0.len() > top.depth();
         self.texts().below(top).filter(move |(path, _)| !has_left(path))
     }
 

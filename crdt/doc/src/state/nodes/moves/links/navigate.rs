@@ -17,6 +17,8 @@ pub(crate) struct RecordsBelow {
     pub(crate) absentees: Vec<NodeIdx>,
     /// Those that are back at their homes there.
     pub(crate) residents: Vec<NodeIdx>,
+    /// The lists there with dormant records, which are not among the absentees.
+    pub(super) with_dormant: Vec<NodeIdx>,
 }
 
 /// Single records.
@@ -32,7 +34,7 @@ impl Nodes {
         Some(self.links.as_ref()?.records.get(&node)?)
     }
 
-    /// All containers that have an entry.
+    /// All containers that have an entry, except the dormant ones.
     pub(crate) fn records(&self) -> Vec<NodeIdx> {
         self.links.iter().flat_map(|links| links.records.keys().copied()).collect()
     }
@@ -151,7 +153,10 @@ impl Nodes {
     pub(crate) fn has_links_in(&self, parent: NodeIdx) -> bool {
         let Some(links) = &self.links else { return false };
         // The root stores the moves themselves.
-        parent == NodeIdx::ROOT || links.guests.has_any_in(parent) || links.away.has_any_in(parent)
+        parent == NodeIdx::ROOT
+            || links.guests.has_any_in(parent)
+            || links.away.has_any_in(parent)
+            || links.has_dormant_in(parent)
     }
 
     /// The guests of a container from a name on, in order.
@@ -219,6 +224,9 @@ impl Nodes {
         let Some(links) = &self.links else { return found };
         let mut pending = vec![top];
         while let Some(parent) = pending.pop() {
+            if links.has_dormant_in(parent) {
+                found.with_dormant.push(parent);
+            }
             found.guests.extend(links.guests.all_in(parent).map(|(_, record)| record));
             for child in self.get(parent).child_nodes().filter(|child| self.key(*child).ty.holds_texts()) {
                 if self.is_away(child) {
@@ -234,7 +242,7 @@ impl Nodes {
         found
     }
 
-    /// The number of the node at a path, if it has one. All homes and all containers with slots do.
+    /// The number of the node at a path, if it has one. All containers with slots do, and all homes but dormant ones.
     pub(crate) fn number_at(&self, path: &Path) -> Option<NodeIdx> {
         self.number_of(self.root().descendant(path.keys())?)
     }

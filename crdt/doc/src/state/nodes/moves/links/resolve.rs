@@ -11,7 +11,7 @@ use super::{Links, Location};
 use crate::state::nodes::{NodeIdx, Table};
 
 /// The depth of every record that is beyond the limit on nesting, or inside a deleted one.
-const TOO_DEEP: usize = Reader::MAX_DEPTH + 1;
+pub(super) const TOO_DEEP: usize = Reader::MAX_DEPTH + 1;
 
 impl Links {
     /// Resolves the dirty records, and returns all whose location may have changed.

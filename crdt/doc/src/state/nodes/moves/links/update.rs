@@ -56,6 +56,7 @@ impl Nodes {
 
     /// Drops the entries of the records whose deletion is stable, and has left nothing that would show at their homes.
     pub(in crate::state::nodes) fn expire_entries(&mut self, stable: &VersionVector, cx: &mut Cx) {
+        self.rouse_all();
         // Only the entry of a deleted record says that the slots inside it are unusable.
         let mut around_slots = SortedSet::default();
         for record in self.links.iter().flat_map(|links| links.records.values()) {
@@ -87,20 +88,12 @@ impl Nodes {
 
 /// What has changed.
 impl Nodes {
-    fn links_mut(&mut self) -> &mut Links {
+    pub(super) fn links_mut(&mut self) -> &mut Links {
         if self.links.is_none() {
             // From now on, a handle whose record was replaced may find that record elsewhere.
             self.epoch.end();
         }
         self.links.get_or_insert_default()
-    }
-
-    /// Derives the links of a document that has been loaded.
-    pub(crate) fn load_links(&mut self) {
-        let Some(moves) = self.moves() else { return };
-        let homes = moves.homes().cloned().collect();
-        self.links_mut().changed_entries = homes;
-        self.settle_links(&mut |_, _, _| {});
     }
 
     /// Notes the entries that a join is about to change. `ended` are the dots that its delta has seen.
@@ -238,7 +231,7 @@ impl Nodes {
         Some(Slot { parent: self.node_at(&above.into()), name: key.name.clone() })
     }
 
-    fn add_record(&mut self, node: NodeIdx) {
+    pub(super) fn add_record(&mut self, node: NodeIdx) {
         // No event has created a container under a key, so a hash of its path stands in for one.
         let element = self.key(node).item_name().unwrap_or_else(|| {
             let hash = hash(&self.path(node).to_bytes());
@@ -285,7 +278,7 @@ impl Nodes {
     }
 
     /// Enters the location at which a record is shown into the indexes and lists, or takes it out.
-    fn link(&mut self, node: NodeIdx, is_linked: bool) {
+    pub(super) fn link(&mut self, node: NodeIdx, is_linked: bool) {
         let home = self.table.slot_of(node);
         let links = self.links_mut();
         let record = &links.records[&node];
@@ -338,7 +331,7 @@ impl Nodes {
         }
     }
 
-    fn list_mut(&mut self, node: NodeIdx) -> Option<&mut List> {
+    pub(super) fn list_mut(&mut self, node: NodeIdx) -> Option<&mut List> {
         if !self.is_list(node) {
             return None;
         }
