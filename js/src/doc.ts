@@ -164,6 +164,11 @@ export class Doc extends MapHandle {
     return this.engine.raw.save()
   }
 
+  /** Like `save`, but it copies the past instead of encoding it again, so equal documents may give different bytes. */
+  saveQuickly(): Uint8Array {
+    return this.engine.raw.saveQuickly()
+  }
+
   /** Like `save`, for earlier releases, which cannot read a large document that is saved in blocks. */
   saveCompatible(): Uint8Array {
     return this.engine.raw.saveCompatible()

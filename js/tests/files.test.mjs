@@ -15,3 +15,13 @@ test('a large document loads and merges from both of its saved forms', () => {
     assert.deepEqual([Doc.load(file).toJSON(), merged.toJSON()], [doc.toJSON(), doc.toJSON()])
   }
 })
+
+test('a quick save loads and merges', () => {
+  const doc = Doc.from({ readings: Array.from({ length: 2_000 }, (_, n) => n) })
+  const file = doc.saveQuickly()
+  assert.equal(file[FORMAT], 12)
+  assert.deepEqual(Doc.load(file).toJSON(), doc.toJSON())
+  const merged = new Doc()
+  merged.apply(file)
+  assert.deepEqual(merged.toJSON(), doc.toJSON())
+})

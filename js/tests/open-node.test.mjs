@@ -190,6 +190,17 @@ test('a large document is stored in blocks, and opens with its later edits', asy
   assert.deepEqual([Object.keys(numbers).length, numbers['key 7'], numbers['key 1999']], [2000, 'changed', 1999])
 })
 
+test('a long text is stored under a format that earlier releases refuse', async t => {
+  const directory = newDirectory(t)
+  const doc = await openDoc(t, { directory })
+  doc.text('note').insert(0, 'word '.repeat(400))
+  await doc.close()
+  const formats = filesIn(directory, '.record').map(file => readFileSync(file)[4])
+  assert.ok(formats.includes(12))
+  const reopened = await openDoc(t, { directory })
+  assert.equal(reopened.toJSON().note, 'word '.repeat(400))
+})
+
 test('a malformed block makes reads and edits throw', () => {
   const original = new Doc()
   original.transact(() => {

@@ -206,11 +206,11 @@ impl AnyDoc {
         }
     }
 
-    /// The whole document [in blocks](Doc::stored_delta), if it is a [`Doc`] that gains from them.
+    /// The whole document as a [compact delta](Doc::compact_delta), if it is a [`Doc`] that gains from that.
     #[doc(hidden)]
     pub fn in_blocks(&self) -> Option<Delta> {
-        let doc = self.as_doc().filter(|doc| doc.gains_from_blocks())?;
-        Some(section::attach(doc.stored_delta(), doc.attributions()))
+        let doc = self.as_doc().filter(|doc| doc.gains_from_compact())?;
+        Some(section::attach(doc.compact_delta(true), doc.attributions()))
     }
 
     /// Roughly how many bytes a [`Doc`] takes without its history; `None` if it has more than `most` values.
@@ -222,7 +222,9 @@ impl AnyDoc {
     /// Whether a delta of a [`Doc`] is what [`in_blocks`](Self::in_blocks) returns.
     #[doc(hidden)]
     pub fn is_in_blocks(delta: &Delta) -> bool {
-        internal::is_in_blocks(delta)
+        // Stripping copies the delta, which most need not pay for.
+        let is_whole = delta.spans.iter().all(|span| span.after == 0);
+        is_whole && internal::is_compact(&section::strip(delta))
     }
 
     fn inner(&self) -> &dyn Replicated {
@@ -387,6 +389,24 @@ impl Document for AnyDoc {
 
     fn without_runs(kind: Kind, delta: &mut Delta) -> Result<(), crdt_core::codec::DecodeError> {
         if kind == Kind::DOC { internal::without_runs(delta) } else { Ok(()) }
+    }
+
+    const READS_COMPACT: bool = true;
+
+    fn to_compact(&self) -> Option<Delta> {
+        // Encoding may be what finds the damage.
+        let delta = self.in_blocks()?;
+        self.as_doc()?.damage().is_none().then_some(delta)
+    }
+
+    fn is_compact(kind: Kind, delta: &Delta) -> bool {
+        kind == Kind::DOC && Self::is_in_blocks(delta)
+    }
+
+    fn expand_compact(delta: &Delta) -> Result<Delta, ApplyError> {
+        let attributed = section::decode(delta)?;
+        let snapshot = Doc::checked_snapshot(&section::strip(delta))?;
+        Ok(section::attach_listed(snapshot, &attributed))
     }
 
     fn authors(&self) -> Option<&Authors> {

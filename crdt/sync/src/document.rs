@@ -141,6 +141,29 @@ pub trait Document: Replicated + Sized {
         Ok(())
     }
 
+    /// Whether the type reads compact deltas, which hold a whole document and load lazily.
+    #[doc(hidden)]
+    const READS_COMPACT: bool = false;
+
+    /// The whole document as a compact delta, if it is intact and gains from that form.
+    #[doc(hidden)]
+    fn to_compact(&self) -> Option<Delta> {
+        None
+    }
+
+    /// Whether a delta is compact, so that only [`apply_stored`](Replicated::apply_stored) accepts it.
+    #[doc(hidden)]
+    fn is_compact(kind: Kind, delta: &Delta) -> bool {
+        let _ = (kind, delta);
+        false
+    }
+
+    /// Checks all of a compact delta, and returns the snapshot that every peer reads.
+    #[doc(hidden)]
+    fn expand_compact(delta: &Delta) -> Result<Delta, ApplyError> {
+        Ok(delta.clone())
+    }
+
     /// Which subjects the events came from; `None` if the type does not record that, in which case clients may
     /// write under any id. A type that wraps an `AnyDoc` should forward this and the next three methods.
     fn authors(&self) -> Option<&Authors> {

@@ -114,6 +114,8 @@ pub struct Node<D> {
 
     /// Whether peers with the role of a client may only read.
     refuses_client_writes: bool,
+    /// Whether the shell's store takes compact deltas.
+    stores_compact: bool,
     /// Whether links may have become ready since that was last checked.
     links_dirty: bool,
     /// A document that is known to be dirty on all links but the one that it came from.
@@ -150,6 +152,7 @@ impl<D: Document> Node<D> {
             withheld: VecDeque::new(),
             has_new_decisions: false,
             refuses_client_writes: false,
+            stores_compact: D::IS_CLIENT_ONLY,
 
             links_dirty: false,
             already_dirty: None,

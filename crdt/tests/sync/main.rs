@@ -4,6 +4,7 @@
 mod authors;
 mod automerge;
 mod clock_skew;
+mod compact;
 mod delta_sizes;
 mod documents;
 mod graphs;

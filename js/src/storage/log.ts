@@ -11,6 +11,7 @@ import {
   decodeRecord,
   encodeRecord,
   epochOf,
+  isCompactRecord,
   isOfLaterFormat,
   latestEpoch,
   newKey,
@@ -70,6 +71,8 @@ export class Log {
   /** What the last compaction has left, so that one that fails or cannot remove much is not repeated after every edit. */
   #left = { weight: 0, records: 0 }
   #hasReviewedSetAside = false
+  /** Whether a record has the blocks of an earlier release, which load more slowly. */
+  #hasOldBlocks = false
 
   /** `onLoss` is called when records turn out to be gone or damaged. */
   constructor(name: string, place: Place, replica: Replica, onLoss: (error: StatusError) => void) {
@@ -94,6 +97,7 @@ export class Log {
   get needsCompaction(): boolean {
     const { largest, others } = this.#weigh()
     return (
+      this.#hasOldBlocks ||
       others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) ||
       this.#records.size - this.#left.records > MAX_NEW_RECORDS
     )
@@ -180,6 +184,7 @@ export class Log {
 
   /** Replaces the records by one. Those stay whose edits the replica lacks: they wait for earlier edits, which a daemon may have. */
   async compact(snapshot = this.#snapshot()): Promise<void> {
+    this.#hasOldBlocks = false
     const version = this.#replica.version
     const replaces = [...this.#records]
       .filter(([, { spans }]) => spans === undefined || covers(version, spans))
@@ -316,6 +321,7 @@ export class Log {
     try {
       const record = decodeRecord(bytes)
       const isApplied = this.#replica.load(record)
+      if (record.isInBlocks && !isCompactRecord(bytes)) this.#hasOldBlocks = true
       this.#note = joinNotes(this.#note, record.note ?? {})
       this.#records.set(key, {
         spans: record.delta && spansOf(record.delta),

@@ -6,6 +6,8 @@ import type { Note } from './note.js'
 
 /** The formats of the first layout have no note. The delta of the second one is in blocks. */
 const [PLAIN, IN_BLOCKS, WITH_NOTE] = [1, 2, 3]
+/** As `WITH_NOTE`, with a delta of file format 12. Under their own number, earlier releases would set it aside as damaged. */
+const COMPACT = 12
 /** The checksum and the format. */
 const HEADER_BYTES = 5
 const LENGTH_BYTES = 4
@@ -42,7 +44,7 @@ export function encodeRecord({
     bytes.set(part, offset + LENGTH_BYTES)
     offset += LENGTH_BYTES + part.length
   }
-  view.setUint8(4, WITH_NOTE)
+  view.setUint8(4, isInBlocks ? COMPACT : WITH_NOTE)
   view.setUint32(0, crc32(bytes.subarray(4)), true)
   return bytes
 }
@@ -53,14 +55,14 @@ export function decodeRecord(bytes: Uint8Array): StoredRecord {
   if (bytes.length < HEADER_BYTES || view.getUint32(0, true) !== crc32(bytes.subarray(4)))
     throw new Error('its checksum is wrong')
   const format = view.getUint8(4)
-  if (![PLAIN, IN_BLOCKS, WITH_NOTE].includes(format)) throw tooNew()
+  if (![PLAIN, IN_BLOCKS, WITH_NOTE, COMPACT].includes(format)) throw tooNew()
   const parts = []
   for (let offset = HEADER_BYTES; offset < bytes.length;) {
     const start = offset + LENGTH_BYTES
     offset = start + view.getUint32(offset, true)
     parts.push(bytes.subarray(start, offset))
   }
-  const json = format === WITH_NOTE ? new TextDecoder().decode(parts.shift()) : undefined
+  const json = format >= WITH_NOTE ? new TextDecoder().decode(parts.shift()) : undefined
   const { isInBlocks = format === IN_BLOCKS, ...note } = JSON.parse(json ?? '{}') as Note & {
     isInBlocks?: boolean
   }
@@ -71,6 +73,10 @@ export function decodeRecord(bytes: Uint8Array): StoredRecord {
     note: json === undefined ? undefined : note,
     outbox,
   }
+}
+
+export function isCompactRecord(bytes: Uint8Array): boolean {
+  return bytes[4] === COMPACT
 }
 
 export function decodeIfIntact(bytes: Uint8Array): StoredRecord | undefined {

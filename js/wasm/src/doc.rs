@@ -225,6 +225,11 @@ impl RawDoc {
         Ok(self.settled()?.save())
     }
 
+    #[wasm_bindgen(js_name = saveQuickly)]
+    pub fn save_quickly(&self) -> Result<Vec<u8>> {
+        Ok(self.settled()?.save_quickly())
+    }
+
     #[wasm_bindgen(js_name = saveCompatible)]
     pub fn save_compatible(&self) -> Result<Vec<u8>> {
         Ok(self.settled()?.save_compatible())
@@ -234,7 +239,7 @@ impl RawDoc {
     /// manager stays.
     pub fn unload(&mut self) -> Option<Vec<u8>> {
         let mut doc = self.settled().ok().filter(|_| self.undo.is_empty())?;
-        let bytes = doc.save();
+        let bytes = doc.save_quickly();
         *doc = Doc::new(doc.author());
         Some(bytes)
     }

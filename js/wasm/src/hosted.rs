@@ -79,6 +79,10 @@ impl Replicated for Hosted {
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
         let applied = match self {
+            // Only the daemon's deltas come this way, and `apply_stored` defaults to this method.
+            Hosted::Doc(doc, _) if Self::is_compact(Kind::DOC, delta) => {
+                doc.borrow_mut().apply_stored(delta)?
+            }
             Hosted::Doc(doc, _) => doc.borrow_mut().apply(delta)?,
             Hosted::Deleted(tombstone) => return tombstone.apply(delta),
         };
@@ -94,6 +98,7 @@ impl Replicated for Hosted {
 impl Document for Hosted {
     const IS_CLIENT_ONLY: bool = true;
     const HAS_RUNS: bool = true;
+    const READS_COMPACT: bool = true;
 
     /// The document never writes. With the session's id, it would refuse the edits that the app makes under that id.
     fn create(kind: Kind, _: ReplicaId) -> Option<Self> {
@@ -119,6 +124,15 @@ impl Document for Hosted {
 
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
         AnyDoc::without_history(kind, delta)
+    }
+
+    fn is_compact(kind: Kind, delta: &Delta) -> bool {
+        AnyDoc::is_compact(kind, delta)
+    }
+
+    /// A client is sent no attributions.
+    fn expand_compact(delta: &Delta) -> Result<Delta, ApplyError> {
+        Doc::checked_snapshot(delta)
     }
 
     fn with_runs(kind: Kind, delta: &Delta) -> Option<Delta> {

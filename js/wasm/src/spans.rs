@@ -99,11 +99,11 @@ pub fn erase_deleted(doc: &RawDoc, before: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// The whole document in blocks, if it is large. Only `applyBlocks` accepts the result.
+/// The whole document as a compact delta, if it is large. Only `applyBlocks` accepts the result.
 #[wasm_bindgen(js_name = inBlocks)]
 pub fn in_blocks(doc: &RawDoc) -> Result<Option<Vec<u8>>> {
     let doc = doc.settled()?;
-    Ok(doc.gains_from_blocks().then(|| doc.stored_delta().to_bytes()))
+    Ok(doc.gains_from_compact().then(|| doc.compact_delta(true).to_bytes()))
 }
 
 #[wasm_bindgen(js_name = applyBlocks)]

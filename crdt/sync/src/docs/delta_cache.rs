@@ -8,6 +8,8 @@ use std::sync::{Arc, Weak};
 use crdt_core::authors::section;
 use crdt_core::{Delta, Span, VersionVector};
 
+use crate::Document;
+
 /// How many small deltas are cached.
 const SMALL: usize = 4;
 /// How many large deltas are cached.
@@ -33,6 +35,8 @@ pub(crate) struct DeltaCache {
     plain: Vec<(Weak<Delta>, Weak<Delta>)>,
     /// The latest delta that was worth an attempt to shorten it, with the result.
     runs: Option<(Arc<Delta>, Option<Arc<Delta>>)>,
+    /// The compact delta, with its version. It is apart from the others, because only some peers read it.
+    compact: Option<(VersionVector, Arc<Delta>)>,
 }
 
 impl DeltaCache {
@@ -45,6 +49,21 @@ impl DeltaCache {
     /// leads to.
     pub(crate) fn large(&self, known: &VersionVector) -> Option<&(VersionVector, Arc<Delta>)> {
         self.large.iter().rfind(|(until, delta)| until.since(known).eq(delta.spans.iter().copied()))
+    }
+
+    /// The compact delta of the document, which is encoded again once that has grown by an eighth.
+    pub(crate) fn compact(&mut self, doc: &impl Document) -> Option<Arc<Delta>> {
+        let total = doc.version().total();
+        self.compact.take_if(|(until, _)| until.total() < total - total / 8 || doc.is_behind(until));
+        if self.compact.is_none() {
+            let delta = Arc::new(doc.to_compact()?);
+            self.compact = Some((doc.version().clone(), delta));
+        }
+        self.compact.as_ref().map(|(_, delta)| Arc::clone(delta))
+    }
+
+    pub(crate) fn drop_compact(&mut self) {
+        self.compact = None;
     }
 
     /// The delta without its attributions. Peers that receive the same large delta share one copy.

@@ -502,8 +502,12 @@ impl<D: Document> Resident<D> {
         novel: &[Span],
         delta: &Arc<Delta>,
     ) {
-        let begun = self.total > 0; // a whole document has a shorter form
-        self.delta_cache.put(delta.clone(), || begun.then(|| self.doc.version().clone()));
+        let is_compact = D::is_compact(self.doc.kind(), delta);
+        // Any peer may be sent what is in the cache.
+        if !is_compact {
+            let begun = self.total > 0; // a whole document has a shorter form
+            self.delta_cache.put(delta.clone(), || begun.then(|| self.doc.version().clone()));
+        }
         if self.recent.len() >= RECENT {
             self.recent.pop_front();
         }
@@ -513,7 +517,12 @@ impl<D: Document> Resident<D> {
         if delta.body.len() >= BULKY_DELTA {
             self.bulk = self.bulk.saturating_add(delta.body.len());
         }
-        self.grow(self.doc.weight(delta));
+        if is_compact {
+            // Measuring the document would decode all of it.
+            self.encoded += self.doc.weight(delta);
+        } else {
+            self.grow(self.doc.weight(delta));
+        }
     }
 
     /// Shifts all times so that `now` is 0 and empties the delta cache, for the model checker.
@@ -536,6 +545,8 @@ impl<D: Document> Resident<D> {
         let prepared = self.prepared.take().filter(|snapshot| self.is_snapshot(snapshot));
         let snapshot = prepared.unwrap_or_else(|| Arc::new(self.doc.delta_since(&VersionVector::new())));
         self.journal.compact(&snapshot);
+        // A few events may have replaced most of the content.
+        self.delta_cache.drop_compact();
         (self.encoded, self.added) = (self.doc.weight(&snapshot), 0);
         if self.total >= LARGE_EVENTS {
             self.delta_cache.put(snapshot, || Some(self.doc.version().clone()));
@@ -596,7 +607,12 @@ impl<D: Document> Resident<D> {
                 return Err(ApplyError::Refused("the document would have too many writers"));
             }
         }
-        let applied = apply_as_peer(&mut self.doc, delta, latest)?;
+        let applied = if D::is_compact(self.doc.kind(), delta) {
+            // The node has expanded or refused those that it does not trust.
+            self.doc.apply_stored(delta)?
+        } else {
+            apply_as_peer(&mut self.doc, delta, latest)?
+        };
         let is_all_new = applied.novel == delta.spans;
         let change = || if is_all_new { delta.clone() } else { self.delta_of(&applied.novel) };
         let change = (!applied.novel.is_empty()).then(|| Arc::new(change()));

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use crdt_core::internal::FREE_WEIGHT;
 use crdt_core::{Delta, Span, VersionVector};
 
 use crate::docs::events;
@@ -59,8 +60,7 @@ impl<D: Document> Resident<D> {
             // Steps follow the causal order, so they need the pruned authors too.
             spans = self.doc.version().since(known).collect();
         }
-        let has_nothing = self.doc.version().iter().all(|(author, _)| known.get(author) == 0);
-        if has_nothing && self.needs_snapshot() {
+        if self.is_all_new_to(known) && self.needs_snapshot() {
             self.encode_snapshot();
         }
         let cached = self.delta_cache.small(&spans).is_none().then(|| self.cached_large(known)).flatten();
@@ -83,6 +83,24 @@ impl<D: Document> Resident<D> {
             step.0 = step.0.saturating_mul(2).min(STEP_EVENTS);
         }
         (delta, true)
+    }
+
+    /// The compact delta, if a peer at `known` has nothing of the document and can take it in one step. Newer
+    /// events must be sent after it.
+    pub(crate) fn compact_for(&mut self, known: &VersionVector, limit: usize) -> Option<Arc<Delta>> {
+        if self.bulk > MAX_CACHED_BYTES || !self.is_all_new_to(known) {
+            return None;
+        }
+        let delta = self.delta_cache.compact(&self.doc)?;
+        if delta.is_larger_than(limit.min(MAX_CACHED_BYTES)) {
+            return None;
+        }
+        // The peer would refuse one that unpacks to too much.
+        (self.doc.weight(&delta) <= delta.body.len().max(FREE_WEIGHT)).then_some(delta)
+    }
+
+    fn is_all_new_to(&self, known: &VersionVector) -> bool {
+        self.doc.version().iter().all(|(author, _)| known.get(author) == 0)
     }
 
     /// The snapshot, if `spans` have most of the many authors that a peer lacks, and the document prefers it.

@@ -44,9 +44,11 @@ impl Capabilities {
     pub(crate) const RUNS: Self = Self(2048);
     /// Documents [with moves](crate::Document::has_moves).
     pub(crate) const MOVES: Self = Self(4096);
+    /// A whole document as a compact delta, from a daemon.
+    const COMPACT: Self = Self(8192);
 
     /// The capabilities of this program.
-    fn ours(has_sketch: bool, has_runs: bool, role: Role) -> Self {
+    fn ours<D: Document>(has_sketch: bool, role: Role) -> Self {
         let always = Self::DICTIONARY_RESET.0
             | Self::SCOPED_RANGES.0
             | Self::AGES.0
@@ -58,8 +60,9 @@ impl Capabilities {
             | Self::MOVES.0
             | Self::SUMMARIES.0;
         let authors = if role == Role::Daemon { Self::AUTHORS.0 } else { 0 };
-        let runs = if has_runs { Self::RUNS.0 } else { 0 };
-        Self(always | authors | runs | if has_sketch { Self::SKETCHES.0 } else { 0 })
+        let runs = if D::HAS_RUNS { Self::RUNS.0 } else { 0 };
+        let compact = if D::READS_COMPACT { Self::COMPACT.0 } else { 0 };
+        Self(always | authors | runs | compact | if has_sketch { Self::SKETCHES.0 } else { 0 })
     }
 
     fn contains(self, feature: Self) -> bool {
@@ -154,6 +157,11 @@ impl Handshake {
         Ok(())
     }
 
+    /// Whether the peer reads compact deltas, from which a kept history cannot be removed.
+    pub(crate) fn reads_compact(&self) -> bool {
+        self.supports(Capabilities::COMPACT) && self.supports(Capabilities::HISTORY)
+    }
+
     /// Whether the peer is a daemon that takes the attributions of events and presence.
     pub(crate) fn wants_authors(&self) -> bool {
         self.is_daemon() && self.supports(Capabilities::AUTHORS)
@@ -161,7 +169,7 @@ impl Handshake {
 }
 
 impl Link {
-    pub(crate) fn stage_hello(&mut self, now: Millis, config: &Config, has_sketch: bool, has_runs: bool) {
+    pub(crate) fn stage_hello<D: Document>(&mut self, now: Millis, config: &Config, has_sketch: bool) {
         self.handshake.hello_sent_at = Some(now);
         self.decisions.stage_start(&mut self.wire);
         let (interest, long) = split_long_names(self.scope.restrict(&config.interest));
@@ -177,7 +185,7 @@ impl Link {
             role: config.role,
             interest,
             required: 0,
-            optional: Capabilities::ours(has_sketch, has_runs, config.role).0,
+            optional: Capabilities::ours::<D>(has_sketch, config.role).0,
         }));
     }
 

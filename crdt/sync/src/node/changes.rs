@@ -174,6 +174,13 @@ impl<D: Document> Node<D> {
         self.docs.drop_if_unused(&doc);
     }
 
+    /// Promises that the shell reads the deltas of [`Output::Store`] only with `apply_stored`. A client then
+    /// loads and stores a compact delta of its daemon without decoding it.
+    #[doc(hidden)]
+    pub fn store_compact_deltas(&mut self) {
+        self.stores_compact = true;
+    }
+
     /// Handles a Delta frame, or a delta reassembled from fragments.
     pub(super) fn handle_delta(
         &mut self,
@@ -195,6 +202,9 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         D::without_runs(kind, &mut delta)
             .map_err(|error| format!("a delta with runs is malformed: {error}"))?;
+        if !link.handshake.is_daemon() && D::is_compact(kind, &delta) {
+            return Err("only a daemon may send a compact delta".into());
+        }
         if !D::IS_CLIENT_ONLY {
             match link.ask_gate(doc, kind, &delta, &self.docs, self.config.role, &mut self.outputs) {
                 Verdict::Pass => {}
@@ -236,13 +246,38 @@ impl<D: Document> Node<D> {
             let error = DecodeError::Limit { at: 0, what: "decompressed bytes for a delta of this size" };
             return self.handle_apply_result(now, doc, Buffered::new(id, delta), Err(error.into()));
         }
+        if self.is_compact(doc, &delta) && !self.loads_lazily(doc) {
+            return self.expand_and_apply(now, id, doc, delta);
+        }
         if !self.admit_atomic(id, doc, &delta) {
             return Ok(());
         }
         let Some(delta) = self.check_authors(now, id, doc, delta)? else { return Ok(()) };
         let Some(delta) = self.try_offload(now, id, doc, delta) else { return Ok(()) };
         let result = self.apply_delta(now, doc, &delta, Some(id));
+        if matches!(result, Err(ApplyError::Behind)) && self.is_compact(doc, &delta) {
+            // The app has edits that the node does not know of yet, and needs a snapshot to rebase them.
+            return self.expand_and_apply(now, id, doc, delta);
+        }
         self.handle_apply_result(now, doc, Buffered::new(id, delta), result.map(drop))
+    }
+
+    fn is_compact(&self, doc: &DocId, delta: &Delta) -> bool {
+        self.docs.kind(doc).is_some_and(|kind| D::is_compact(kind, delta))
+    }
+
+    /// Whether a compact delta is applied as it is, which checks neither its content nor its timestamps.
+    fn loads_lazily(&self, doc: &DocId) -> bool {
+        let trusts_daemons = self.config.role == Role::Client && self.config.max_drift == Millis::MAX;
+        self.stores_compact && trusts_daemons && self.docs.version(doc).is_empty()
+    }
+
+    /// Continues with the snapshot that a compact delta stands for.
+    fn expand_and_apply(&mut self, now: Millis, id: LinkId, doc: &DocId, delta: Delta) -> Result<(), Fault> {
+        match D::expand_compact(&delta) {
+            Ok(snapshot) => self.apply_or_buffer(now, id, doc, snapshot),
+            Err(error) => self.handle_apply_result(now, doc, Buffered::new(id, delta), Err(error)),
+        }
     }
 
     /// Whether atomic delivery allows a delta from a link to be applied now.
@@ -263,6 +298,9 @@ impl<D: Document> Node<D> {
         id: &DocId,
         delta: Delta,
     ) -> Option<Delta> {
+        if self.is_compact(id, &delta) {
+            return Some(delta);
+        }
         // A few bytes can stand for a long run of events.
         let cost = delta.body.len().max(delta.events().min(1 << 24) as usize * 8);
         let is_slow = !D::IS_CLIENT_ONLY && cost >= self.config.aside_bytes && self.offload.has_room();

@@ -84,7 +84,7 @@ impl<D: Document> Node<D> {
                 link.wire.reset_dictionary();
             }
             if link.handshake.has_work() {
-                link.stage_hello(now, &self.config, self.docs.sketch().is_some(), D::HAS_RUNS);
+                link.stage_hello::<D>(now, &self.config, self.docs.sketch().is_some());
             } else if link.handshake.peer().is_some()
                 && let Some(task) = link.next_task()
             {
@@ -174,7 +174,7 @@ impl<D: Document> Node<D> {
         }
         let announce_at = now.saturating_add(self.rng.jitter(self.config.have_interval));
         let was_sending = link.transfers.is_sending();
-        let staged = link.stage_delta(doc, announce_at, &mut self.docs, &mut self.outputs);
+        let staged = link.stage_delta(doc, announce_at, self.config.role, &mut self.docs, &mut self.outputs);
         let Some(result) = staged else { return Ok(()) };
         self.progress.record_sent(link, doc, &self.config);
         if link.wire.has_staged() || link.transfers.is_sending() {

@@ -413,7 +413,10 @@ fn spawn_lanes(
     let new_node = |number| {
         let interest = lane::part(&config.interest, number);
         let lane = Some(Lane { number: number as u8, of: LANES as u8 });
-        Node::new(Config { interest, lane, ..config.clone() }, fastrand::u64(..))
+        let mut node: Node<AnyDoc> =
+            Node::new(Config { interest, lane, ..config.clone() }, fastrand::u64(..));
+        node.store_compact_deltas();
+        node
     };
     let mut nodes: Vec<Node<AnyDoc>> = (0..LANES).map(new_node).collect();
     let outboxes = store.map(|store| restore::register_documents(store, config, &mut nodes)).transpose()?;

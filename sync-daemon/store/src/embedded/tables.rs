@@ -38,9 +38,9 @@ pub(super) const PIECES: Definition<(u64, u64, u64), &[u8]> = Definition::new("p
 pub(super) const WHOLE: Definition<u64, (u64, u64, u64)> = Definition::new("whole.checked");
 /// The names of all documents in the order in which peers compare them: by lane, and by [place](DocId::name_hash).
 pub(super) const PLACES: Definition<(u8, u64, &str), ()> = Definition::new("places.checked");
-pub(super) const FORMAT: u64 = 11;
+pub(super) const FORMAT: u64 = 12;
 /// The first format whose rows have checksums. Format 10 adds tables, and format 11 documents in blocks
-/// and the writers in the change feed.
+/// and the writers in the change feed. Format 12 adds compact deltas.
 pub(super) const FIRST_CHECKED: u64 = 9;
 /// A smaller document loads quickly in any form.
 const BLOCKS_AFTER_BYTES: usize = 32 << 10;
@@ -178,16 +178,16 @@ pub(super) struct Loaded {
     pub(super) weight: usize,
     /// The number of the last one.
     pub(super) last: u64,
-    /// Whether the first one is [in blocks](AnyDoc::in_blocks).
+    /// Whether the first one is [a compact delta](AnyDoc::in_blocks).
     is_in_blocks: bool,
 }
 
 impl Loaded {
-    /// Whether the document would load much faster after a compaction, which puts it in blocks.
+    /// Whether the document would load much faster after a compaction, which writes a compact delta.
     pub(super) fn lacks_blocks(&self) -> bool {
         !self.is_in_blocks
             && self.bytes >= BLOCKS_AFTER_BYTES
-            && self.doc.as_doc().is_some_and(crdt::Doc::gains_from_blocks)
+            && self.doc.as_doc().is_some_and(crdt::Doc::gains_from_compact)
     }
 }
 

@@ -567,3 +567,23 @@ fn exactly_one_of_two_concurrent_creators_opens_the_store() {
         assert_eq!((both.iter().filter(refused).count(), both.iter().flatten().count()), (1, 1));
     }
 }
+
+#[tokio::test]
+async fn a_document_in_the_blocks_of_format_11_is_due_for_conversion() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut doc = crdt::Doc::new(id(1));
+    for n in 0..5_000 {
+        doc.transact(0, |tx| tx.put(&format!("key {n}"), fastrand::i64(..)));
+    }
+    let delta = Arc::new(doc.stored_delta());
+    let opened = Store::open(dir.path()).unwrap();
+    opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }).await;
+    opened.close().await;
+
+    let opened = Store::open(dir.path()).unwrap();
+    let row = tables::row(&opened.store.db.get(), "d").unwrap().unwrap();
+    let parts = tables::load(&opened.store.db.get(), &row).unwrap();
+    assert!(parts.lacks_blocks());
+    assert_eq!(parts.doc.value(), doc.value());
+    opened.close().await;
+}

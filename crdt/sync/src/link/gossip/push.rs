@@ -10,10 +10,12 @@ use crate::io::Outputs;
 use crate::link::summaries::MAX_WRITERS_OF_OLDER_PEERS;
 use crate::link::transfer::Transfer;
 use crate::link::{Capabilities, Fault, Link};
-use crate::{DocId, Document, Kind, Millis, Output};
+use crate::{DocId, Document, Kind, Millis, Output, Role};
 
 /// A delta that mentions more replicas than this is sent as a transfer, which does not use the dictionary.
 const MAX_INDEXED_REPLICAS: usize = 1024;
+/// A daemon checks a compact delta as it arrives, so a larger one would delay its other documents.
+const MAX_COMPACT_FOR_DAEMON: usize = 1 << 20;
 
 impl Link {
     /// Sends the peer what it lacks of a document whose turn it is; the events of pruned authors are announced at
@@ -22,6 +24,7 @@ impl Link {
         &mut self,
         doc: &DocId,
         announce_at: Millis,
+        our_role: Role,
         docs: &mut Docs<D>,
         outputs: &mut Outputs,
     ) -> Option<Result<(), Fault>> {
@@ -35,7 +38,7 @@ impl Link {
                 ));
             }
             let was_unreadable = self.docs.entry(doc).is_unreadable();
-            if !self.push(slot, doc, announce_at)? {
+            if !self.push(slot, doc, announce_at, our_role)? {
                 report("not sent: the peer lacks a change that exceeds the maximum transfer size".to_owned());
             }
             if !was_unreadable && self.docs.entry(doc).is_unreadable() {
@@ -94,6 +97,7 @@ impl Link {
         slot: &mut DocSlot<D>,
         doc: &DocId,
         announce_at: Millis,
+        our_role: Role,
     ) -> Result<bool, Fault> {
         let max_transfer = self.max_transfer();
         let state = self.docs.entry(doc);
@@ -143,8 +147,15 @@ impl Link {
 
         let is_unreadable = !self.handshake.supports(Capabilities::MOVES) && resident.doc.has_moves();
         let (known, step) = state.next_step();
-        let (delta, has_all_authors) =
-            resident.next_delta(known, step, spans, has_all_authors, atomic, max_transfer);
+        let sends_compact = !D::IS_CLIENT_ONLY && our_role == Role::Daemon && self.handshake.reads_compact();
+        let max_compact = if self.handshake.is_daemon() { MAX_COMPACT_FOR_DAEMON } else { max_transfer };
+        let compact =
+            if sends_compact && has_all_authors { resident.compact_for(known, max_compact) } else { None };
+        let may_have_runs = D::HAS_RUNS && kind == Kind::DOC && compact.is_none();
+        let (delta, has_all_authors) = match compact {
+            Some(delta) => (delta, true),
+            None => resident.next_delta(known, step, spans, has_all_authors, atomic, max_transfer),
+        };
 
         let goes_whole = self.handshake.wants_authors() || resident.doc.authors().is_none();
         let delta = if goes_whole { delta } else { resident.delta_cache.without_authors(delta) };
@@ -153,7 +164,7 @@ impl Link {
             self.handshake.supports(Capabilities::HISTORY) && !delta.is_larger_than(max_transfer);
         let delta =
             if carries_all { delta } else { D::without_history(kind, &delta).map_or(delta, Arc::new) };
-        let delta = match D::HAS_RUNS && kind == Kind::DOC && self.handshake.supports(Capabilities::RUNS) {
+        let delta = match may_have_runs && self.handshake.supports(Capabilities::RUNS) {
             true => resident.delta_cache.with_runs(delta, |delta| D::with_runs(kind, delta)),
             false => delta,
         };

@@ -1,4 +1,4 @@
-//! Upgrades stores of earlier formats. One of format 9 or 10 gets the new number, and the tables that it lacks. One of
+//! Upgrades stores of earlier formats. One of format 9 to 11 gets the new number, and the tables that it lacks. One of
 //! format 1 to 8, whose rows had no checksums, is copied into a new database.
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
@@ -27,7 +27,7 @@ const QUARANTINE_8: TableDefinition<'_, &str, &str> = TableDefinition::new("quar
 /// The size of the head of a log record: generation, length and checksum.
 const HEAD: usize = 16;
 
-/// Upgrades a database of format 9 or 10 in one transaction, and leaves any other as it is.
+/// Upgrades a database of format 9 to 11 in one transaction, and leaves any other as it is.
 pub(in crate::embedded) fn upgrade(db: &Database, state: &StoreState) -> Result<(), Error> {
     let format = tables::format(db)?;
     if !(tables::FIRST_CHECKED..tables::FORMAT).contains(&format) {
