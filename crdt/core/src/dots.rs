@@ -381,16 +381,15 @@ fn stays(dot: Dot, other_has: bool, other_seen: &CausalContext) -> bool {
 /// Returns false only if the context has none of these sorted dots. When many replicas write one register at once, each
 /// delta has a short context, and searching for its spans saves a pass over all the values.
 #[inline]
-fn may_have_seen_any<V>(context: &CausalContext, values: &[(Dot, V)]) -> bool {
+fn may_have_seen_any<V>(context: &CausalContext, values: &SortedMap<Dot, V>) -> bool {
     const VALUES_PER_SEARCH: usize = 8;
     let searches = values.len() / VALUES_PER_SEARCH;
     if searches == 0 {
         return true;
     }
     context.iter_ranges().enumerate().any(|(nth, span)| {
-        let next = values.partition_point(|(dot, _)| (dot.replica, dot.seq) <= (span.replica, span.after));
-        let is_seen =
-            values.get(next).is_some_and(|(dot, _)| dot.replica == span.replica && dot.seq <= span.to);
+        let next = values.range(Dot::new(span.replica, span.after + 1)..).next();
+        let is_seen = next.is_some_and(|(dot, _)| dot.replica == span.replica && dot.seq <= span.to);
         is_seen || nth >= searches
     })
 }
@@ -439,7 +438,7 @@ impl<V> Default for DotFun<V> {
 impl<V> DotFun<V> {
     /// The live dots with their values, by dot.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (Dot, &V)> {
-        self.values.read().iter().map(|(dot, value)| (*dot, value))
+        self.values.read()
     }
 
     /// Ends all values and puts this one in their place.
@@ -467,17 +466,13 @@ impl<V> DotFun<V> {
 
     /// The value, if there is exactly one.
     pub(crate) fn only(&self) -> Option<(Dot, &V)> {
-        let [(dot, value)] = self.values.read() else { return None };
-        Some((*dot, value))
-    }
-
-    fn has(&self, dot: Dot) -> bool {
-        self.values.read().binary_search_by_key(&dot, |v| v.0).is_ok()
+        let mut values = self.values.read();
+        if values.len() == 1 { values.next() } else { None }
     }
 
     #[inline]
     fn each_dot(&self, f: &mut dyn FnMut(Dot)) {
-        self.values.read().iter().for_each(|v| f(v.0));
+        self.values.read().for_each(|v| f(v.0));
         self.values.unread().for_each_dot(f);
     }
 }
@@ -492,18 +487,28 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
-        let new = other.iter().filter(|(dot, _)| !self.has(*dot) && !ours.contains(*dot));
+        let new = other.iter().filter(|(dot, _)| !self.values.has(*dot) && !ours.contains(*dot));
         let mut new: List<V> = new.map(|(dot, value)| (dot, value.clone())).collect();
-        let (mut values, mut unread) = self.values.take();
-        if may_have_seen_any(theirs, &values) {
-            values.retain(|(dot, _)| {
-                let stays = stays(*dot, other.has(*dot), theirs);
-                if !stays {
-                    changes.remove(*dot);
-                }
-                stays
-            });
+        // A write that is concurrent with many others must not move them all.
+        if let Values::Other(many) = &mut self.values
+            && !may_have_seen_any(theirs, &many.0)
+        {
+            let (values, unread) = &mut **many;
+            for (dot, value) in new {
+                changes.add(dot);
+                values.insert(dot, value);
+            }
+            unread.join(ours, other.values.unread(), theirs, changes);
+            return;
         }
+        let (mut values, mut unread) = self.values.take();
+        values.retain(|(dot, _)| {
+            let stays = stays(*dot, other.values.has(*dot), theirs);
+            if !stays {
+                changes.remove(*dot);
+            }
+            stays
+        });
         new.iter().for_each(|(dot, _)| changes.add(*dot));
         if new.len() == 1 {
             let entry = new.remove(0);
@@ -517,7 +522,8 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
-        let read = self.values.read().iter().filter(|v| wanted.contains(v.0)).cloned().collect();
+        let read =
+            self.iter().filter(|v| wanted.contains(v.0)).map(|(dot, value)| (dot, value.clone())).collect();
         DotFun { values: Values::new(read, self.values.unread().part(wanted)) }
     }
 
@@ -529,13 +535,13 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
 
 impl<V: Encode> Encode for DotFun<V> {
     fn encode(&self, w: &mut Writer) {
-        if let [(dot, value)] = self.values.read() {
-            w.only(*dot);
+        if let Some((dot, value)) = self.only() {
+            w.only(dot);
             return w.value_frame(|w| value.encode(w));
         }
         w.values(self.values.read().len());
         for (dot, value) in self.values.read() {
-            w.removable_dot(*dot);
+            w.removable_dot(dot);
             w.value_frame(|w| value.encode(w));
         }
     }
