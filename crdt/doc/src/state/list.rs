@@ -170,6 +170,18 @@ impl List {
         }
     }
 
+    /// [Settles](Self::settle) all elements of a list that has just been decoded.
+    pub(super) fn settle_all(&mut self, exists: impl Fn(Dot) -> bool) {
+        let mut all = Vec::new();
+        for (element, register) in self.slots.iter() {
+            let winner = register.get().filter(|_| exists(*element));
+            for slot in register.losers().map(|(_, slot)| slot).chain(register.get()) {
+                all.push(((*slot, *element), winner == Some(slot)));
+            }
+        }
+        self.index = MoveIndex::new(all);
+    }
+
     /// Hides an element that is shown elsewhere, or shows it again. The caller must [settle](Self::settle) it.
     pub(super) fn set_away(&mut self, element: Dot, is_away: bool) {
         if is_away {

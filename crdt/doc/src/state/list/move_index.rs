@@ -8,6 +8,7 @@ mod ghosts;
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
+use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span};
 
@@ -41,6 +42,14 @@ impl Clone for MoveIndex {
 }
 
 impl MoveIndex {
+    /// The index in which each placeholder and element are [set](Self::set) like this.
+    pub(super) fn new(mut all: Vec<((Dot, Dot), bool)>) -> Self {
+        all.lean_sort_unstable_by_key(|(key, _)| *key);
+        all.dedup();
+        let changed = all.iter().filter(|(_, stands)| !stands).map(|((slot, _), _)| *slot).collect();
+        MoveIndex { all: SortedMap::from_sorted(all), changed, ..MoveIndex::default() }
+    }
+
     /// The element at a placeholder, if there is one: its own, if nothing was moved.
     pub(crate) fn at(&self, placeholder: Dot) -> Option<Dot> {
         // Reading a list asks this for each element, and most lists have no moves.
@@ -65,7 +74,7 @@ impl MoveIndex {
             Some(stands) => drop(self.all.insert((placeholder, element), stands)),
             None => drop(self.all.remove(&(placeholder, element))),
         }
-        if was_ghost || self.at(placeholder).is_none() {
+        if was_ghost || stands != Some(true) && self.at(placeholder).is_none() {
             self.note(placeholder);
         }
     }

@@ -142,12 +142,11 @@ impl Table {
         ty: ContainerType,
         r: &mut Reader<'_>,
     ) -> Result<(), DecodeError> {
-        let own = Container::decode(ty, r)?;
-        let moved: Vec<_> = own.list().into_iter().flat_map(|moves| moves.moved()).collect();
-        self.branch_mut(node).own.get_or_insert_default().container = own;
-        for element in moved {
-            self.settle_move(node, element, &[]);
+        let mut own = Container::decode(ty, r)?;
+        if let Container::List(moves) = &mut own {
+            moves.settle_all(|element| self.has_live_element(node, element));
         }
+        self.branch_mut(node).own.get_or_insert_default().container = own;
         Ok(())
     }
 }

@@ -431,14 +431,18 @@ impl Table {
         }
     }
 
+    /// A moved element that was also removed or deleted is at no placeholder.
+    pub(super) fn has_live_element(&self, list: NodeIdx, element: Dot) -> bool {
+        let types = self.get(list).types_of(&Name::Item(element));
+        !types.is_empty() && !types.contains(ContainerType::Deleted)
+    }
+
     fn settle_among_moves(&mut self, list: NodeIdx, element: Dot, before: &[Dot]) {
         let Some(moves) = self.get(list).moves() else { return };
         if before.is_empty() && moves.moves(element).is_none() {
             return;
         }
-        // A moved element that was also removed or deleted is at no placeholder.
-        let types = self.get(list).types_of(&Name::Item(element));
-        let exists = !types.is_empty() && !types.contains(ContainerType::Deleted);
+        let exists = self.has_live_element(list, element);
         if let Container::List(moves) = self.container_mut(list) {
             moves.settle(element, before, exists);
         }
