@@ -317,17 +317,27 @@ impl<'a> Merge<'a> {
         let mut patches = Vec::new();
         let mut inserted = Vec::new();
         let text = self.state.nodes_mut().text_mut(node);
-        let mut apply = |(at, op): (Dot, Op<'_>)| {
+        let mut apply = |at: Dot, op: Op<'_>| {
             if is_marked {
                 inserted.extend(op.inserted(at));
             }
-            written.push(at, node);
             text.apply(at, op, recorder.is_some().then_some(&mut patches))
         };
         let applied = if is_one_run(ordered, ops) {
-            ops.iter().copied().try_for_each(&mut apply)
+            ops.iter().try_for_each(|(at, op)| {
+                written.push(*at, node);
+                apply(*at, *op)
+            })
         } else {
-            in_order(ordered, ops).try_for_each(&mut apply)
+            let mut next = None;
+            in_order(ordered, ops).try_for_each(|(at, op)| {
+                // An entry holds until the author's next one, so consecutive operations share it.
+                if next != Some(at) {
+                    written.push(at, node);
+                }
+                next = Some(Dot::new(at.replica, at.seq + op.len()));
+                apply(at, op)
+            })
         };
         if applied.is_none() {
             return Err(UNKNOWN_ANCHOR);

@@ -168,10 +168,27 @@ impl RemovalLog {
 
     /// Notes everything that another log holds.
     pub fn merge(&mut self, other: &RemovalLog) {
+        const FEW: usize = 16;
+        let is_larger = other.len() > FEW && other.len() > self.len();
+        if is_larger && !other.entries.keys().any(|by| self.replaced().contains(*by)) {
+            return self.merge_larger(other);
+        }
         for (by, removal) in other.entries.iter() {
             if !self.replaced().contains(*by) {
                 self.take_within(removal.replaces());
                 self.insert(*by, removal.clone());
+            }
+        }
+    }
+
+    /// Merges a log of which no entry is replaced here, by adding this one to a copy of it.
+    #[inline(never)]
+    fn merge_larger(&mut self, other: &RemovalLog) {
+        let RemovalLog { entries, ended, replaced } = core::mem::replace(self, other.clone());
+        self.note(&Removal { removed: ended, replaces: replaced });
+        for (by, removal) in entries {
+            if !other.replaced().contains(by) {
+                self.entries.entry(by).or_insert(removal);
             }
         }
     }
@@ -494,5 +511,25 @@ mod tests {
         let most = RemovalLog::MAX_INCLUDED as u64;
         assert_eq!((ending(1).len(), ending(most).len()), (1, 1));
         assert_eq!((ending(most + 1).len(), ending(most + 2).len()), (2, 2));
+    }
+
+    #[test]
+    fn merging_a_larger_log_equals_merging_each_entry() {
+        let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
+        for mut whole in [ending(1), ending(20)] {
+            let mut larger = whole.clone();
+            for n in 0..40 {
+                larger.record(dot(300 + n), DotRanges::from_iter([dot(200 + n)]));
+            }
+            whole.record(dot(500), DotRanges::from_iter([dot(499)]));
+            let mut each = whole.clone();
+            for (by, _) in larger.iter() {
+                each.merge(&larger.part(&DotRanges::from_iter([by])));
+            }
+            whole.merge(&larger);
+            assert_eq!(whole, each);
+            assert_eq!(whole.removed(), each.removed());
+            assert_eq!(whole.replaced(), each.replaced());
+        }
     }
 }

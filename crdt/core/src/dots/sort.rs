@@ -99,16 +99,13 @@ impl DotSorter<()> {
     /// Returns the dots as a set, or `None` if one occurs twice.
     #[doc(hidden)]
     pub fn into_ranges(self) -> Option<DotRanges> {
-        let mut set = DotRanges::new();
-        for run in self.sorted()?.chunk_by(|(a, ()), (b, ())| a.replica == b.replica && a.seq + 1 == b.seq) {
+        let sorted = self.sorted()?;
+        let runs = sorted.chunk_by(|(a, ()), (b, ())| a.replica == b.replica && a.seq + 1 == b.seq);
+        let spans = runs.map(|run| {
             let (first, last) = (run[0].0, run[run.len() - 1].0);
-            set.insert_span(Span {
-                replica: first.replica,
-                after: first.seq.saturating_sub(1),
-                to: last.seq,
-            });
-        }
-        Some(set)
+            Span { replica: first.replica, after: first.seq.saturating_sub(1), to: last.seq }
+        });
+        Some(spans.collect())
     }
 }
 

@@ -11,7 +11,7 @@ mod clocks;
 
 use std::collections::VecDeque;
 
-use crdt_core::internal::sorted::SortedMap;
+use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId, Span};
 
 use super::{EventGraph, Parents};
@@ -213,6 +213,23 @@ impl EventGraph {
         self.heads.iter().all(|head| head.replica == run.replica || is_parent(head))
     }
 
+    /// Those of the `ordered` runs of new events whose authors may have missed an event here or in an earlier run.
+    pub(crate) fn concurrent_runs(&self, ordered: &[Span], new: &Parents) -> Vec<Span> {
+        let mut heads: SortedSet<Dot> = self.heads.iter().copied().collect();
+        let mut concurrent = Vec::new();
+        for run in ordered {
+            heads.remove(&Dot::new(run.replica, run.after));
+            for parent in new.0.get(&Dot::new(run.replica, run.after + 1)).into_iter().flatten() {
+                heads.remove(parent);
+            }
+            if !heads.is_empty() {
+                concurrent.push(*run);
+            }
+            heads.insert(Dot::new(run.replica, run.to));
+        }
+        concurrent
+    }
+
     /// An event that covers `other` in a landmark that the search has passed. Searches through a graph with
     /// few authors are cheap enough without landmarks, because all of them stay in the cache.
     fn seen_at_landmark(&self, search: &Search, other: Dot) -> Option<Dot> {
@@ -348,5 +365,18 @@ mod tests {
             assert!(n == 1 || ancestry.saw(&graph, &Parents::default(), first(n), first(1)));
         }
         assert!(ancestry.reached < 3_000, "{}", ancestry.reached);
+    }
+
+    #[test]
+    fn a_run_is_concurrent_unless_it_builds_on_all_before_it() {
+        let first = |n: u128| Dot::new(ReplicaId::from_u128(n), 1);
+        let mut graph = EventGraph::new();
+        graph.append(first(1).replica, 1);
+        let mut new = Parents::default();
+        for (event, parents) in [(2, vec![1]), (3, vec![1]), (4, vec![3]), (5, vec![2, 4])] {
+            new.0.insert(first(event), parents.into_iter().map(first).collect());
+        }
+        let ordered = [2, 3, 4, 5].map(first).map(Span::from);
+        assert_eq!(graph.concurrent_runs(&ordered, &new), &ordered[1..3]);
     }
 }

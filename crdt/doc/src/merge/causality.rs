@@ -18,7 +18,8 @@ const HIDDEN_DEPENDENCY: ApplyError =
     ApplyError::Refused("a text edit refers to a character that its author claims not to have seen");
 const UNREADABLE_HISTORY: ApplyError = ApplyError::Refused("the history in the snapshot cannot be decoded");
 
-/// Checks the operations of the `ordered` runs of new events, whose parents are `parents`.
+/// Checks the operations of the `ordered` runs of new events, whose parents are `parents`. If there are several
+/// runs, validation must have found each character that they refer to in the document or earlier in the runs.
 #[inline]
 pub(super) fn check(
     graph: &EventGraph,
@@ -34,6 +35,21 @@ pub(super) fn check(
         ancestry.note(run, parents);
         return Ok(());
     }
+    // An author who had seen all earlier events had seen those characters. Finding that out costs a pass over the heads.
+    let is_long = ordered.len() > graph.heads().len().max(1) && !texts.is_empty();
+    let concurrent = is_long.then(|| graph.concurrent_runs(ordered, parents));
+    check_runs(graph, ancestry, ordered, concurrent.as_deref().unwrap_or(ordered), parents, texts)
+}
+
+/// Checks the operations of the `doubtful` runs among the `ordered` ones.
+fn check_runs(
+    graph: &EventGraph,
+    ancestry: &mut Ancestry,
+    ordered: &[Span],
+    doubtful: &[Span],
+    parents: &Parents,
+    texts: &[(Path, Ops<'_>)],
+) -> Result<(), ApplyError> {
     let (mut unnoted, mut noted) = (ordered.iter(), None::<&Span>);
     let mut saw = |event: Dot, named: Dot| {
         while noted.is_none_or(|run| run.replica != event.replica || run.to < event.seq)
@@ -51,10 +67,10 @@ pub(super) fn check(
         if is_one_run(ordered, ops) {
             ops.iter().all(|(at, op)| saw_names(*at, op))
         } else {
-            in_order(ordered, ops).all(|(at, op)| saw_names(at, &op))
+            in_order(doubtful, ops).all(|(at, op)| saw_names(at, &op))
         }
     } else {
-        let runs = RunIndex::new(ordered, texts.len());
+        let runs = RunIndex::new(doubtful, texts.len());
         let mut names: Vec<(Dot, Dot)> = Vec::new();
         for (_, ops) in texts {
             for (at, op) in in_order(&runs.of(ops), ops) {
@@ -66,7 +82,7 @@ pub(super) fn check(
             let until = |seq| names.partition_point(|(event, _)| *event <= Dot::new(run.replica, seq));
             names[until(run.after)..until(run.to)].iter().copied()
         };
-        ordered.iter().flat_map(of_run).all(|(event, named)| saw(event, named))
+        doubtful.iter().flat_map(of_run).all(|(event, named)| saw(event, named))
     };
     unnoted.for_each(|run| ancestry.note(run, parents));
     if all_seen { Ok(()) } else { Err(HIDDEN_DEPENDENCY) }
@@ -96,5 +112,10 @@ pub(crate) fn verify_state(snapshot: &State) -> Result<(), ApplyError> {
     }
     let texts = snapshot.texts().iter().map(|(path, text)| (path, text.all_ops().collect()));
     let texts: Vec<(Path, Ops<'_>)> = texts.collect();
-    check(&start, &mut Ancestry::default(), &ordered, &parents, &texts)
+    let ancestry = &mut Ancestry::default();
+    match ordered.as_slice() {
+        [_] => check(&start, ancestry, &ordered, &parents, &texts),
+        // These runs have not been validated.
+        all => check_runs(&start, ancestry, all, all, &parents, &texts),
+    }
 }

@@ -49,7 +49,8 @@ fn values_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges) -> bool {
     let [here, there] = [ours, theirs].map(|side| {
         let mut dots = Vec::new();
         side.state.root().for_each_dot(&mut |dot| dots.push(dot));
-        DotRanges::from_iter(dots).meet(shared)
+        dots.retain(|dot| shared.contains(*dot));
+        DotRanges::from_iter(dots)
     });
     let lacks_any = |side: &Side<'_>, absent: DotRanges| {
         side.lacks_any(&absent, |later| {
@@ -72,15 +73,21 @@ fn encoded_values(state: &State, events: &DotRanges) -> (Vec<u8>, Vec<ReplicaId>
 fn texts_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges, path: &Path) -> bool {
     let empty = Text::default();
     let [our_text, their_text] = [ours, theirs].map(|side| side.state.texts().get(path).unwrap_or(&empty));
-    let [here, there] = [our_text, their_text].map(|text| visible(text).meet(shared));
+    let [here, there] = [our_text, their_text].map(|text| visible(text, shared));
     let both = here.meet(&there);
-    ours.lacks_any(&there.without(&both), |later| our_text.deleted_by(later).into_iter().collect())
-        || theirs.lacks_any(&here.without(&both), |later| their_text.deleted_by(later).into_iter().collect())
+    let lacks_any = |side: &Side<'_>, text: &Text, absent: DotRanges| {
+        side.lacks_any(&absent, |later| {
+            let deleted = text.deleted_by(&text.spans_of_authors(later));
+            deleted.into_iter().filter(|span| absent.overlaps(*span)).collect()
+        })
+    };
+    lacks_any(ours, our_text, there.without(&both))
+        || lacks_any(theirs, their_text, here.without(&both))
         || !characters(our_text, &both).eq(characters(their_text, &both))
 }
 
-/// The ids of the visible characters. Joining them into runs first keeps the memory low for a long text.
-fn visible(text: &Text) -> DotRanges {
+/// The `shared` ids of visible characters. Joining them into runs first keeps the memory low for a long text.
+fn visible(text: &Text, shared: &DotRanges) -> DotRanges {
     let mut runs: Vec<Span> = Vec::new();
     for Dot { replica, seq } in text.dots() {
         match runs.last_mut() {
@@ -88,7 +95,7 @@ fn visible(text: &Text) -> DotRanges {
             _ => runs.push(Span { replica, after: seq.saturating_sub(1), to: seq }),
         }
     }
-    runs.into_iter().collect()
+    runs.into_iter().flat_map(|run| shared.parts(run)).collect()
 }
 
 /// The visible characters with these ids, in the order of the text.

@@ -38,8 +38,11 @@ impl<'a> RunIndex<'a> {
     }
 
     fn search(&self, ops: &[(Dot, Op<'_>)]) -> Vec<Span> {
-        let mut found = Vec::new();
+        let mut found: Vec<usize> = Vec::new();
         for (at, op) in ops {
+            if found.last().is_some_and(|run| self.ordered[*run].includes(&op.events(*at))) {
+                continue;
+            }
             let overlaps = |run: &usize| {
                 let run = self.ordered[*run];
                 run.replica == at.replica && run.after < op.events(*at).to

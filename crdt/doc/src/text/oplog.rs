@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 use super::rope::metrics::{Cutter, byte_of_char};
 use super::sequence::chunk::Id;
 use op::Op;
-use segmented_vec::SegmentedVec;
+use segmented_vec::{SegmentedVec, growth};
 
 /// The kind of an operation, and the characters that it refers to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -334,7 +334,7 @@ impl OpLog {
             *packed = PackedEntry::new(&joined, &mut replica_log.overflow);
         } else {
             if replica_log.firsts.len() == replica_log.firsts.capacity() {
-                replica_log.firsts.reserve_exact(1 + replica_log.firsts.len() / 8);
+                replica_log.firsts.reserve_exact(growth(replica_log.firsts.len()));
             }
             replica_log.firsts.push(at.seq);
             let entry = Entry { first: at.seq, len, text: replica_log.text.len(), kind };

@@ -147,9 +147,18 @@ impl DotRanges {
         more
     }
 
-    fn insert_all(&mut self, mut spans: Vec<Span>) {
+    /// Builds a small set anew, with more spans.
+    fn with_all(self, mut spans: Vec<Span>) -> Self {
+        if spans.is_empty() {
+            return self;
+        }
+        // At the front, they keep sorted input sorted.
+        spans.reserve_exact(self.run_count());
+        for (at, span) in self.iter_ranges().enumerate() {
+            spans.insert(at, span);
+        }
+        spans.retain(|span| span.after < span.to);
         spans.lean_sort_unstable();
-        // Each insertion searches for its replica, so the spans that touch are joined first.
         spans.dedup_by(|next, kept| {
             let touches = next.replica == kept.replica && next.after <= kept.to;
             if touches {
@@ -157,9 +166,15 @@ impl DotRanges {
             }
             touches
         });
-        for span in spans {
-            self.insert_span(span);
-        }
+        let entry = |own: &[Span]| match own {
+            [only] => (only.replica, Runs::One((only.after, only.to))),
+            _ => (own[0].replica, Runs::Flat(own.iter().map(|span| (span.after, span.to)).collect())),
+        };
+        let ranges = match spans.as_slice() {
+            all @ [first, ..] if first.replica == all[all.len() - 1].replica => ByReplica::One(entry(all)),
+            all => ByReplica::Sorted(all.chunk_by(|a, b| a.replica == b.replica).map(entry).collect()),
+        };
+        DotRanges { ranges }
     }
 
     fn extend_runs(&mut self, replica: ReplicaId, runs: &Runs) {
@@ -276,15 +291,14 @@ impl FromIterator<Span> for DotRanges {
         let mut spans = spans.into_iter();
         let Some(first) = spans.next() else { return DotRanges::new() };
         let mut set = DotRanges::of(first);
-        // A few spans are inserted as they come. Many are sorted first, so that each goes to the end.
+        // A few spans are inserted as they come. Many are sorted first, which saves a search for each.
         for _ in 0..3 {
             match spans.next() {
                 Some(span) => set.insert_span(span),
                 None => return set,
             }
         }
-        set.insert_all(spans.collect());
-        set
+        set.with_all(spans.collect())
     }
 }
 

@@ -50,7 +50,8 @@ pub(super) fn search_chunks<K: Borrow<Q>, V, Q: Ord + ?Sized>(
 }
 
 /// Returns the first chunk whose last entry is not less than a key, or else the last chunk, and how that entry compares
-/// with the key. This is compiled once for all types of map.
+/// with the key. In WebAssembly, this is compiled once for all types of map.
+#[cfg_attr(not(target_family = "wasm"), inline(always))]
 fn find_chunk(count: usize, compare_last: &dyn Fn(usize) -> Ordering) -> (usize, Ordering) {
     // A large map mostly grows at its end.
     let mut high = count - 1;

@@ -1,10 +1,14 @@
 //! [`SegmentedVec`]: a vector of fixed-size segments. Growing it never copies more than one segment, so no keystroke waits for a large reallocation.
 
-use crate::text::rope::btree::push;
 use crate::text::sequence::chunk::small;
 
 /// The number of items in a segment.
 const SEGMENT: usize = small(512, 3);
+
+/// By how many items a full vector grows. An eighth wastes little, but would reallocate a short one for each item.
+pub(super) fn growth(len: usize) -> usize {
+    (3 * len).min(12).max(1 + len / 8)
+}
 
 #[derive(Clone, Debug)]
 pub(in crate::text) struct SegmentedVec<T> {
@@ -69,7 +73,10 @@ impl<T> SegmentedVec<T> {
         if self.open.len() == SEGMENT {
             self.full.push(std::mem::replace(&mut self.open, Vec::with_capacity(SEGMENT)));
         }
-        push(&mut self.open, item);
+        if self.open.len() == self.open.capacity() {
+            self.open.reserve_exact(growth(self.open.len()));
+        }
+        self.open.push(item);
     }
 
     /// Drops the first items. `O(n)`.
