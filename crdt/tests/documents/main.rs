@@ -5,6 +5,7 @@ mod aliases;
 mod assignments;
 mod blocks;
 mod buffer;
+mod compact_files;
 mod conflicts;
 mod containers;
 mod convergence;

@@ -2,6 +2,7 @@
 //! run, instead of measuring time. The allocator counts each thread separately, so the tests run in parallel.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
+mod aged;
 mod allocations;
 mod bulk;
 mod catching_up;

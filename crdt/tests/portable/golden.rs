@@ -109,6 +109,37 @@ fn documents_with_moves() {
     }
 }
 
+/// The file has been saved twice, so a part of its past is appended.
+#[test]
+fn compact_documents() {
+    let mut doc = taken_in(&old("delta-moves.bin"));
+    doc.transact(3_000, |tx| {
+        tx.put("title", "first");
+        tx.list("numbers").push_all(-20..20);
+        tx.text("long").insert(0, &"grüße 👋, ".repeat(9));
+        tx.text("long").delete(20..30);
+    });
+    let mut loaded = Doc::load(&doc.save_quickly(), id(3)).unwrap();
+    doc.set_author(id(3));
+    for copy in [&mut doc, &mut loaded] {
+        copy.transact(4_000, |tx| {
+            tx.put("title", "second");
+            tx.list("numbers").move_to(3, 30);
+            tx.list("done").delete(2);
+            tx.text("long").replace(2..6, "short");
+            tx.text("long").mark(0..7, "bold", true, Expand::After);
+        });
+    }
+    let file =
+        if cfg!(debug_assertions) { frozen("doc-12.bin", &loaded.save_quickly()) } else { old("doc-12.bin") };
+    assert_eq!(file[4], 12);
+    for load in [Doc::load, Doc::load_untrusted] {
+        let copy = load(&file, id(9)).unwrap();
+        assert_eq!(copy.rich_value(), doc.rich_value());
+        assert_eq!(copy.save_compatible(), doc.save_compatible());
+    }
+}
+
 /// A reader that predates moves knows only the flags below 8, and would not look into the blocks.
 #[test]
 fn blocks_with_moves_have_a_flag() {
