@@ -63,11 +63,6 @@ pub fn compressed_weight(delta: &Delta) -> usize {
     unpacked / MAX_RATIO_OF_LONG
 }
 
-/// Whether a delta is what [`Doc::stored_delta`](crate::Doc::stored_delta) returns.
-pub fn is_in_blocks(delta: &Delta) -> bool {
-    is_stored(&crdt_core::authors::section::strip(delta))
-}
-
 /// The delta without its history, or `None` if it has none.
 pub fn without_history(delta: &Delta) -> Option<Delta> {
     has_history(delta).then(|| history::without_history(delta).into_owned())

@@ -36,11 +36,60 @@ pub fn files(bytes: &[u8]) {
     can_be_written(&doc);
 }
 
+/// Builds a compact document and damages it. Each step has five bytes, and edits, reloads, or names a byte to
+/// change at the end. The intact document must pass all checks, and the damaged one must cause no panic.
+pub fn compact(bytes: &[u8]) {
+    let mut doc = Doc::new(id(0));
+    // A short document would be saved in another format.
+    doc.transact(0, |tx| tx.text("padding").insert(0, &"-".repeat(1_024)));
+    let earlier = doc.fork(id(200));
+    let mut damage = Vec::new();
+    for (number, step) in (1..128).zip(bytes.chunks_exact(5)) {
+        let &[what, kind, a, b, c] = step else { continue };
+        match what % 8 {
+            0..=5 => doc.transact(u64::from(number), |tx| edit(tx, kind, a, b, c)),
+            6 => {
+                let mut copy = Doc::new(id(number));
+                assert_eq!(copy.apply_stored(&doc.compact_delta(true)).err(), None);
+                doc = copy;
+            }
+            _ => damage.push((usize::from(u16::from_be_bytes([kind, a])), b)),
+        }
+    }
+    let mut file = doc.save_quickly();
+    let mut delta = doc.compact_delta(true);
+    assert_eq!(Doc::load_untrusted(&file, id(201)).map(|copy| copy.value()), Ok(doc.value()));
+    assert_eq!(Doc::checked_snapshot(&delta).err(), None);
+
+    // `files` adds the magic and the checksum again.
+    file.drain(..4);
+    file.truncate(file.len() - 4);
+    for (at, mask) in damage {
+        for content in [&mut file, &mut delta.body] {
+            let at = at % content.len();
+            content[at] ^= mask;
+        }
+    }
+    files(&file);
+    if let Ok(snapshot) = Doc::checked_snapshot(&delta) {
+        let _ = Doc::new(id(201)).apply(&snapshot);
+    }
+    for mut receiver in [Doc::new(id(201)), earlier] {
+        let _ = receiver.apply_stored(&delta);
+        // Unlike in `files`, the past is still closed here.
+        receiver.value();
+        for kind in 0..16 {
+            receiver.transact(200, |tx| edit(tx, kind, kind, kind, kind));
+        }
+        can_be_written(&receiver);
+    }
+}
+
 /// Checks that saving and loading in every format does not panic. Loading may fail, because each format drops
 /// or rejects a forged history at a different point.
 fn can_be_written(doc: &Doc) {
     let _ = Doc::load_incremental(&doc.save_incremental(&VersionVector::new()), id(202));
-    for saved in [doc.save(), doc.save_shallow()] {
+    for saved in [doc.save_quickly(), doc.save(), doc.save_shallow()] {
         let _ = Doc::load(&saved, id(202)).map(|copy| copy.save());
     }
 }

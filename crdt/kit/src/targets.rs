@@ -29,7 +29,7 @@ use crdt::testkit::{Subject, edit_doc as edit, frames};
 use crdt::tree::Tree;
 use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
 
-pub use crate::formats::{files, forget, leases, meet};
+pub use crate::formats::{compact, files, forget, leases, meet};
 use crate::own::id;
 
 /// A target: its name and its body.
@@ -45,6 +45,7 @@ pub const TARGETS: &[Target] = &[
     ("decode", decode),
     ("network", network),
     ("files", files),
+    ("compact", compact),
     ("forget", forget),
     ("leases", leases),
     ("meet", meet),

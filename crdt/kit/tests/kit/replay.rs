@@ -149,7 +149,7 @@ fn every_frozen_document_is_a_seed() {
     let mut large = Doc::new(ReplicaId::from_u128(1));
     large.transact(0, |tx| tx.list("numbers").push_all(0..1_000));
     large.transact(0, |tx| tx.enable_moves());
-    for saved in [whole, doc.save_shallow(), doc.save(), large.save()] {
+    for saved in [whole, doc.save_shallow(), doc.save(), large.save(), large.save_quickly()] {
         newest = newest.max(saved[4]);
     }
     assert_eq!(formats, (2..=newest).collect());
