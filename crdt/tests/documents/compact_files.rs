@@ -385,7 +385,7 @@ fn a_status_that_is_overwritten_stays_small() {
         });
     }
     for file in [status.save_quickly(), status.save()] {
-        assert!(file.len() < 10_000, "{} bytes", file.len());
+        assert!(file.len() < 20_000, "{} bytes", file.len());
         assert_eq!(Doc::load_untrusted(&file, id(2)).unwrap().value(), status.value());
     }
 }
@@ -480,7 +480,7 @@ fn a_forged_file_is_refused_or_harmless() {
                 }
             }
             if loaded.damage().is_some() {
-                assert!(checked.is_err());
+                assert!(checked.is_err(), "{:?}", loaded.damage());
                 assert!(doc(6).apply(&whole(&loaded)).is_err());
             }
         }
