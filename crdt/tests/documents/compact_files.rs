@@ -244,6 +244,8 @@ impl Trial {
         pull(&mut self.absent, &self.model);
         let stable = self.model.version().clone();
         self.both(|doc| doc.collect_garbage(&stable));
+        // The next edit would do this, but no file says that it is due.
+        self.both(|doc| _ = doc.expire_tombstones());
     }
 
     fn erase(&mut self) {
@@ -462,7 +464,11 @@ fn a_forged_file_is_refused_or_harmless() {
         for round in 0..40 {
             println!("seed {seed}, round {round}");
             let forged = forge(&file, &mut dice);
-            let checked = Doc::load_untrusted(&forged, id(5));
+            // Checking replaces the directories and layouts, so it either fails or leaves no damage.
+            if let Ok(checked) = Doc::load_untrusted(&forged, id(5)) {
+                assert_eq!(reloaded(&checked, 6).rich_value(), checked.rich_value());
+                assert_eq!(checked.damage(), None);
+            }
             let Ok(mut loaded) = Doc::load(&forged, id(5)) else { continue };
             accepted += 1;
             // Each kind of use is sometimes the first to meet the damage.
@@ -480,7 +486,6 @@ fn a_forged_file_is_refused_or_harmless() {
                 }
             }
             if loaded.damage().is_some() {
-                assert!(checked.is_err(), "{:?}", loaded.damage());
                 assert!(doc(6).apply(&whole(&loaded)).is_err());
             }
         }
