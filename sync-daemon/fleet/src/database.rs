@@ -4,6 +4,7 @@
 //! is paused never holds a lock.
 
 mod commit;
+mod copies;
 mod damage;
 mod documents;
 mod encoding;

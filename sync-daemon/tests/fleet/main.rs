@@ -6,6 +6,7 @@ mod backup;
 mod bus;
 mod conditions;
 mod conformance;
+mod copies;
 mod demo;
 mod edges;
 mod faults;

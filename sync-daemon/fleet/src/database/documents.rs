@@ -30,8 +30,12 @@ pub(super) const ACTIVITY: &str = "h.changed, h.changed_ms, h.writers::text";
 const HEAD_OF_NAME: &str =
     "LEFT JOIN LATERAL (SELECT * FROM sync_heads WHERE name = w.name ORDER BY seq DESC LIMIT 1) h ON true";
 
-/// The columns that [`Rows::read`] reads after those.
-pub(super) const ALL_ROWS: &str = "h.base_seq, ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq >= h.base_seq ORDER BY x.seq), h.changed";
+/// The columns that [`Rows::read`] reads after those. `deltas` selects the content of a row.
+pub(super) fn all_rows(deltas: &str) -> String {
+    format!(
+        "h.base_seq, ARRAY(SELECT {deltas} FROM sync_deltas x WHERE x.name = h.name AND x.seq >= h.base_seq ORDER BY x.seq), h.changed"
+    )
+}
 
 /// The rows of one document.
 #[derive(Debug)]
@@ -82,6 +86,11 @@ impl Rows {
     /// The number of the last commit, and the version that the rows should add up to.
     pub(crate) fn head(&self) -> (u64, &VersionVector) {
         (self.head.seq, &self.head.version)
+    }
+
+    /// The first row, if they are those of a `Doc`.
+    pub(super) fn first_of_doc(&self) -> Option<&[u8]> {
+        self.rows.first().filter(|_| self.head.kind == Kind::DOC).map(Vec::as_slice)
     }
 
     /// Says how many rows are missing, if any. The versions of missing rows are unknown, so building may not show it.
@@ -253,8 +262,13 @@ impl Database {
 
     /// The rows of those of these documents that exist.
     pub(crate) async fn rows_of(&self, docs: &[DocId]) -> Result<Vec<Rows>, QueryError> {
+        self.select_rows(docs, "deltas").await
+    }
+
+    pub(super) async fn select_rows(&self, docs: &[DocId], deltas: &str) -> Result<Vec<Rows>, QueryError> {
+        let columns = all_rows(deltas);
         let statement = format!(
-            "SELECT w.name, h.kind, h.seq, h.version, {ALL_ROWS}, sync_is_damaged(w.name)
+            "SELECT w.name, h.kind, h.seq, h.version, {columns}, sync_is_damaged(w.name)
             FROM unnest($1) w (name) {HEAD_OF_NAME}"
         );
         let names = Vec::from_iter(docs.iter().map(DocId::as_str));

@@ -19,8 +19,8 @@ use super::documents::number;
 use super::pool::{Parameters, Pool};
 use super::{Database, QueryError, schema};
 
-/// The SQLSTATEs of an ended epoch, and of a missing function or table, as in a restored dump of an earlier format.
-const ENDED: [&str; 3] = ["SY002", "42883", "42P01"];
+/// The SQLSTATEs of an ended epoch, and of a missing function, table or column, as in a restored dump of an earlier release.
+const ENDED: [&str; 4] = ["SY002", "42883", "42P01", "42703"];
 /// The SQLSTATE of a commit whose predecessors are missing.
 const LOST_COMMITS: &str = "SY003";
 /// The database forgets a writer after 30 days.

@@ -4,7 +4,7 @@ use sync_daemon_store::internal::storage::shared::Exported;
 use sync_daemon_store::internal::storage::snapshot::Snapshot;
 use tokio_postgres::types::Type;
 
-use super::documents::{ALL_ROWS, HEAD, number};
+use super::documents::{HEAD, all_rows, number};
 use super::{Built, Database, QueryError, Rows};
 
 /// A page has at most this many documents, and ends with the one that takes it past this size.
@@ -14,8 +14,9 @@ const PAGE_BYTES: i64 = 256 << 10;
 impl Database {
     /// The rows of the documents that follow a name, in order. There are none only after the last document.
     pub(crate) async fn rows_after(&self, after: &str) -> Result<Vec<Rows>, QueryError> {
+        let columns = all_rows("deltas");
         let statement = format!(
-            "SELECT {HEAD}, {ALL_ROWS} FROM (
+            "SELECT {HEAD}, {columns} FROM (
                 SELECT name, sum(bytes) OVER (ORDER BY name) - bytes AS bytes_before
                 FROM (SELECT name, bytes FROM sync_documents WHERE name > $1 ORDER BY name LIMIT $2) first
             ) page, LATERAL (SELECT * FROM sync_heads WHERE name = page.name ORDER BY seq DESC LIMIT 1) h

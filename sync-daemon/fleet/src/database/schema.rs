@@ -82,7 +82,20 @@ async fn migrate_from(pool: &Pool, found: usize) -> Result<(), QueryError> {
             done.map_err(with_advice)?;
         }
     }
-    Ok(())
+    add_column_of_copies(pool).await
+}
+
+/// The column of [copies](super::copies) is not a new format, because earlier releases would refuse that.
+async fn add_column_of_copies(pool: &Pool) -> Result<(), QueryError> {
+    // Even an `ALTER TABLE` that does nothing needs the owner and an exclusive lock.
+    let exists =
+        "SELECT 1 FROM pg_attribute WHERE attrelid = 'sync_deltas'::regclass AND attname = 'compact'";
+    if !pool.query(exists, &[]).await?.is_empty() {
+        return Ok(());
+    }
+    run_when_unlocked(pool, "ALTER TABLE sync_deltas ADD IF NOT EXISTS compact bytea")
+        .await
+        .map_err(with_advice)
 }
 
 /// Runs a migration, and tries again for as long as another session, such as that of `pg_dump`, keeps its tables locked.

@@ -70,6 +70,9 @@ pub(super) async fn run(parts: Arc<Parts>) {
             {
                 warn_throttled!(%doc, error, "cannot compact a document; its deltas stay separate");
             }
+            if let Err(error) = parts.database.add_copy(&doc).await {
+                warn_throttled!(%doc, %error, "cannot store the compact copy of a document; it loads more slowly");
+            }
             tokio::time::sleep(started.elapsed().min(std::time::Duration::from_secs(5)) * REST).await;
         }
     }

@@ -35,12 +35,22 @@ const CHECK_INTERVAL_WITHOUT_BUS: Duration = Duration::from_millis(250);
 /// How long a caller waits for the commit of side records.
 const WRITE_WITHIN: Duration = Duration::from_secs(10);
 
-/// Builds a document, on another thread unless it is tiny.
-async fn build(rows: Rows) -> Option<Built> {
-    if rows.bytes() < OFFLOAD_BYTES / 64 {
-        rows.build()
-    } else {
-        platform::offload(move || rows.build()).await?
+impl Member {
+    /// Builds a document, on another thread unless it is tiny, and asks for the compact copy that it lacks.
+    async fn build(&self, rows: Rows, lacks_copy: bool) -> Option<Built> {
+        let doc = rows.doc().clone();
+        let built = if rows.bytes() < OFFLOAD_BYTES / 64 {
+            rows.build()?
+        } else {
+            platform::offload(move || rows.build()).await??
+        };
+        if lacks_copy
+            && built.damage.is_none()
+            && built.content.as_doc().is_some_and(crdt::Doc::gains_from_compact)
+        {
+            self.parts().compactor.add(vec![doc]);
+        }
+        Some(built)
     }
 }
 
@@ -59,9 +69,11 @@ impl Storage for Member {
 
     fn load<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Option<AnyDoc>> {
         Box::pin(async move {
-            let Some(rows) = self.parts().database.rows(doc).await? else { return Ok(None) };
+            let Some((rows, lacks_copy)) = self.parts().database.rows_to_load(doc).await? else {
+                return Ok(None);
+            };
             let gap = rows.gap();
-            let built = build(rows).await;
+            let built = self.build(rows, lacks_copy).await;
             if gap.is_some() || built.as_ref().is_some_and(|built| built.damage.is_some()) {
                 self.parts().database.findings().add(doc);
             }
@@ -252,9 +264,11 @@ impl SharedStore for Member {
     /// A damaged document is served as far as it can be read, and peers that have the rest send it again.
     fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Loaded> {
         Box::pin(async move {
-            let Some(rows) = self.parts().database.rows(doc).await? else { return Ok(Loaded::default()) };
+            let Some((rows, lacks_copy)) = self.parts().database.rows_to_load(doc).await? else {
+                return Ok(Loaded::default());
+            };
             let (seq, stored, gap) = (rows.head().0, rows.head().1.clone(), rows.gap());
-            let (read, damage) = match build(rows).await {
+            let (read, damage) = match self.build(rows, lacks_copy).await {
                 Some(Built { content, weight, damage }) => {
                     let lacks = stored.since(content.version()).map(|span| span.to - span.after).sum::<u64>();
                     let damage =
