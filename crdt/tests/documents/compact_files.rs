@@ -160,6 +160,9 @@ impl Trial {
             let author = 10 + round * 37 % 101;
             let reload = [reloaded, restored][dice.below(2)];
             trial.lazy = reload(&trial.lazy, author);
+            // After loading a shallow file, the first edit would look for tombstones to expire.
+            trial.lazy.expire_tombstones();
+            pull(&mut trial.model, &trial.lazy);
             trial.model.set_author(id(author));
             each_round(&mut trial, &mut dice);
             trial.check_present(dice.below(12));
