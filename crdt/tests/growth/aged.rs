@@ -42,17 +42,20 @@ fn costs(age: usize, edit: fn(&mut Tx<'_>)) -> [Cost; 3] {
     [opening, editing, applying]
 }
 
-fn assert_ageless(edit: fn(&mut Tx<'_>)) {
+/// At ten times the age, each step may cost `max` times as much.
+fn assert_ageless(max: u64, edit: fn(&mut Tx<'_>)) {
     let [young, old] = [400, 4_000].map(|age| costs(age, edit));
     for ((step, young), old) in STEPS.into_iter().zip(young).zip(old) {
-        assert!(old.allocations <= 2 * young.allocations, "{step}: {young:?}, and later {old:?}");
-        assert!(old.bytes <= 2 * young.bytes, "{step}: {young:?}, and later {old:?}");
+        assert!(old.allocations <= max * young.allocations, "{step}: {young:?}, and later {old:?}");
+        assert!(old.bytes <= max * young.bytes, "{step}: {young:?}, and later {old:?}");
     }
 }
 
 #[test]
-fn an_old_list_costs_as_much_as_a_young_one() {
-    assert_ageless(|tx| {
+fn an_old_list_costs_little_more_than_a_young_one() {
+    // Each deleted element keeps a flag in a block, and loading reads the directory of those blocks. An overwrite
+    // decodes a block of removals, which is not full yet at the younger age.
+    assert_ageless(4, |tx| {
         let mut tasks = tx.list("tasks");
         tasks.push_map().put("done", false);
         if tasks.len() > 50 {
@@ -64,7 +67,7 @@ fn an_old_list_costs_as_much_as_a_young_one() {
 
 #[test]
 fn an_old_text_costs_as_much_as_a_young_one() {
-    assert_ageless(|tx| {
+    assert_ageless(2, |tx| {
         let mut note = tx.text("note");
         let len = note.len();
         note.insert(len.saturating_sub(3), "wörd ");

@@ -113,6 +113,7 @@ fn documents_with_moves() {
 #[test]
 fn compact_documents() {
     let mut doc = taken_in(&old("delta-moves.bin"));
+    doc.set_author(id(4));
     doc.transact(3_000, |tx| {
         tx.put("title", "first");
         tx.list("numbers").push_all(-20..20);

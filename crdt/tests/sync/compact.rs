@@ -17,7 +17,9 @@ fn config(n: u128, role: Role) -> Config {
 }
 
 fn node(n: u128, role: Role) -> Node<AnyDoc> {
-    Node::new(config(n, role), 0)
+    let mut node = Node::new(config(n, role), 0);
+    node.store_compact_deltas();
+    node
 }
 
 fn write_status(node: &mut Node<AnyDoc>, n: u32) {
@@ -96,7 +98,6 @@ fn newer_edits_of_both_sides_follow_a_cached_delta() {
     sync_without([&mut ship, &mut node(2, Role::Daemon)], LinkId(1), 0);
     write_status(&mut ship, 3_000);
     let mut app = node(3, Role::Client);
-    app.store_compact_deltas();
     write_status(&mut app, 7);
     sync_without([&mut ship, &mut app], LinkId(2), 0);
     assert_same(&ship, &app);
@@ -105,7 +106,6 @@ fn newer_edits_of_both_sides_follow_a_cached_delta() {
 #[test]
 fn an_app_stores_the_compact_delta_and_uploads_an_ordinary_one() {
     let mut app = node(2, Role::Client);
-    app.store_compact_deltas();
     let stored = download(&mut app);
     assert!(AnyDoc::is_compact(Kind::DOC, &stored));
 
@@ -117,11 +117,11 @@ fn an_app_stores_the_compact_delta_and_uploads_an_ordinary_one() {
 
 #[test]
 fn other_receivers_store_an_ordinary_snapshot() {
-    let mut daemon = node(2, Role::Daemon);
-    daemon.store_compact_deltas();
+    let daemon = node(2, Role::Daemon);
+    let unprepared = Node::new(config(4, Role::Client), 0);
     let mut strict: Node<AnyDoc> = Node::new(Config { max_drift: 60_000, ..config(3, Role::Client) }, 0);
     strict.store_compact_deltas();
-    for mut reader in [daemon, strict, node(4, Role::Client)] {
+    for mut reader in [daemon, strict, unprepared] {
         let stored = download(&mut reader);
         let mut copy = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(9)).unwrap();
         copy.apply(&stored).unwrap();

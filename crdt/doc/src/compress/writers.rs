@@ -13,6 +13,7 @@ use std::sync::Arc;
 use crdt_core::ReplicaId;
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::internal::read_id;
+use smallvec::SmallVec;
 
 const IDS: u8 = 0;
 const DISTANCES: u8 = 1;
@@ -25,14 +26,14 @@ pub(crate) type AllWriters = Arc<[ReplicaId]>;
 pub(super) enum Writers {
     Ids(Arc<[ReplicaId]>),
     /// The table as it is in a file.
-    Positions(Box<[u8]>, AllWriters),
+    Positions(SmallVec<[u8; 16]>, AllWriters),
 }
 
 impl Writers {
     pub(super) fn decode(r: &mut Reader<'_>, all: &AllWriters) -> Result<Writers, DecodeError> {
         let table = r.bytes()?;
         let Some((&IDS, ids)) = table.split_first() else {
-            return Ok(Writers::Positions(table.into(), Arc::clone(all)));
+            return Ok(Writers::Positions(SmallVec::from_slice(table), Arc::clone(all)));
         };
         let mut r = Reader::new(ids, &[]);
         let mut ids = Vec::new();

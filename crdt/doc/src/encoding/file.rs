@@ -198,8 +198,8 @@ mod tests {
 
     #[test]
     fn a_newer_format_is_named() {
-        let error = Doc::load(&with_checksum(b"CRDT\x0cwhat comes".to_vec()), id(3)).unwrap_err();
-        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 12, known: 11 }));
+        let error = Doc::load(&with_checksum(b"CRDT\x0dwhat comes".to_vec()), id(3)).unwrap_err();
+        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 13, known: 12 }));
     }
 
     #[test]

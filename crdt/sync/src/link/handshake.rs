@@ -48,7 +48,7 @@ impl Capabilities {
     const COMPACT: Self = Self(8192);
 
     /// The capabilities of this program.
-    fn ours<D: Document>(has_sketch: bool, role: Role) -> Self {
+    fn ours<D: Document>(has_sketch: bool, takes_compact: bool, role: Role) -> Self {
         let always = Self::DICTIONARY_RESET.0
             | Self::SCOPED_RANGES.0
             | Self::AGES.0
@@ -61,7 +61,7 @@ impl Capabilities {
             | Self::SUMMARIES.0;
         let authors = if role == Role::Daemon { Self::AUTHORS.0 } else { 0 };
         let runs = if D::HAS_RUNS { Self::RUNS.0 } else { 0 };
-        let compact = if D::READS_COMPACT { Self::COMPACT.0 } else { 0 };
+        let compact = if D::READS_COMPACT && takes_compact { Self::COMPACT.0 } else { 0 };
         Self(always | authors | runs | compact | if has_sketch { Self::SKETCHES.0 } else { 0 })
     }
 
@@ -169,7 +169,13 @@ impl Handshake {
 }
 
 impl Link {
-    pub(crate) fn stage_hello<D: Document>(&mut self, now: Millis, config: &Config, has_sketch: bool) {
+    pub(crate) fn stage_hello<D: Document>(
+        &mut self,
+        now: Millis,
+        config: &Config,
+        has_sketch: bool,
+        takes_compact: bool,
+    ) {
         self.handshake.hello_sent_at = Some(now);
         self.decisions.stage_start(&mut self.wire);
         let (interest, long) = split_long_names(self.scope.restrict(&config.interest));
@@ -185,7 +191,7 @@ impl Link {
             role: config.role,
             interest,
             required: 0,
-            optional: Capabilities::ours::<D>(has_sketch, config.role).0,
+            optional: Capabilities::ours::<D>(has_sketch, takes_compact, config.role).0,
         }));
     }
 

@@ -174,8 +174,8 @@ impl<D: Document> Node<D> {
         self.docs.drop_if_unused(&doc);
     }
 
-    /// Promises that the shell reads the deltas of [`Output::Store`] only with `apply_stored`. A client then
-    /// loads and stores a compact delta of its daemon without decoding it.
+    /// Promises that the shell reads the deltas of [`Output::Store`] only with `apply_stored`. The node then
+    /// asks daemons for compact deltas, which a client loads and stores without decoding them.
     #[doc(hidden)]
     pub fn store_compact_deltas(&mut self) {
         self.stores_compact = true;

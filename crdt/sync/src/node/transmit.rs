@@ -84,7 +84,7 @@ impl<D: Document> Node<D> {
                 link.wire.reset_dictionary();
             }
             if link.handshake.has_work() {
-                link.stage_hello::<D>(now, &self.config, self.docs.sketch().is_some());
+                link.stage_hello::<D>(now, &self.config, self.docs.sketch().is_some(), self.stores_compact);
             } else if link.handshake.peer().is_some()
                 && let Some(task) = link.next_task()
             {

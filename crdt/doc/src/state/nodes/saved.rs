@@ -97,7 +97,9 @@ impl<K> Default for Directory<K> {
 impl<K: BlockKey> Directory<K> {
     /// Reads the entries of `count` blocks.
     pub(super) fn read(count: u64, r: &mut BlockReader<'_>) -> Result<Self, DecodeError> {
-        let mut entries: Vec<Entry<K>> = Vec::new();
+        // An entry takes at least four bytes.
+        let mut entries: Vec<Entry<K>> =
+            Vec::with_capacity(count.min(r.body.remaining() as u64 / 4) as usize);
         for _ in 0..count {
             let saved = Saved::<K>::read(r)?;
             let overlaps = entries.last().is_some_and(|previous| previous.saved.last >= saved.first);

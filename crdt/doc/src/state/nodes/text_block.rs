@@ -86,7 +86,9 @@ impl TextBlockWriter {
 
     pub(super) fn finish(mut self, last: Path) -> Saved<Path> {
         Compressed::new(self.visible).encode(&mut self.out.rest);
-        if self.out.mode().is_compact() {
+        // A reader takes the last nested block for the histories, if there is any.
+        let has_nested = !self.histories.is_empty() || self.out.nested_len() > 0;
+        if self.out.mode().is_compact() && has_nested {
             self.out.nest(Histories::encode(&self.histories));
         }
         Saved { first: self.first, last, len: self.len, dots: 0, block: self.out.finish() }

@@ -51,6 +51,10 @@ pub(in crate::text) struct Ids {
 }
 
 impl Ids {
+    pub(in crate::text) fn with_capacity(runs: usize) -> Ids {
+        Ids { runs: SmallVec::with_capacity(runs), ..Ids::default() }
+    }
+
     pub(in crate::text) fn len(&self) -> u32 {
         self.len
     }

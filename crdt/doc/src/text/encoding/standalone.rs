@@ -207,7 +207,9 @@ fn appended_text(visible: &str, ids: Ids) -> Option<Text> {
 }
 
 fn decode_appended(runs: u64, r: &mut Reader<'_>, version: &VersionVector) -> Result<Ids, DecodeError> {
-    let (mut ids, mut ends) = (Ids::default(), SortedMap::new());
+    // A run takes at least three bytes.
+    let mut ids = Ids::with_capacity(runs.min(r.remaining() as u64 / 3) as usize);
+    let mut ends = SortedMap::new();
     for _ in 0..runs {
         let (first, step, len) = (r.dot()?, r.u64()?, r.u64()?);
         let last = len.checked_sub(1).and_then(|more| more.checked_mul(step)?.checked_add(first.seq));

@@ -71,7 +71,9 @@ impl Ghosts {
     pub(super) fn remove_all(&mut self, placeholders: &SortedSet<Dot>, order: &Text) {
         // Garbage collection may have dropped some from the order, and a search cannot pass those. Looking for an old
         // placeholder may also open the past of the list, which is not worth it for a few ghosts.
-        if placeholders.len().max(MAX_CHUNK) >= self.len() || placeholders.iter().any(|dot| order.place_of(*dot).is_none()) {
+        if placeholders.len().max(MAX_CHUNK) >= self.len()
+            || placeholders.iter().any(|dot| order.place_of(*dot).is_none())
+        {
             self.0.iter_mut().for_each(|chunk| chunk.ghosts.retain(|ghost| !placeholders.contains(ghost)));
             return self.recount();
         }
