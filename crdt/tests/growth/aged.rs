@@ -10,16 +10,27 @@ const STEPS: [&str; 3] = ["opening", "editing", "applying the next delta"];
 /// The same at every age, because a version has an entry for each writer.
 const WRITERS: usize = 10;
 
-/// The cost of each of the [`STEPS`] after `age` edits.
-fn costs(age: usize, edit: fn(&mut Tx<'_>)) -> [Cost; 3] {
-    let mut original = doc(0);
+fn aged(age: usize, edit: fn(&mut Tx<'_>)) -> Doc {
+    let mut aged = initialized(0);
     for writer in 0..WRITERS {
-        original.set_author(id(writer));
+        aged.set_author(id(writer));
         for _ in 0..age / WRITERS {
-            original.transact(0, edit);
+            aged.transact(0, edit);
         }
     }
-    let file = original.save_quickly();
+    aged
+}
+
+fn initialized(author: usize) -> Doc {
+    let mut doc = doc(author);
+    doc.initialize(&serde_json::json!({"title": "Trip"})).unwrap();
+    doc
+}
+
+/// The cost of each of the [`STEPS`] after `age` edits.
+fn costs(age: usize, save: fn(&Doc) -> Vec<u8>, edit: fn(&mut Tx<'_>)) -> [Cost; 3] {
+    let original = aged(age, edit);
+    let file = save(&original);
     let open = |author| {
         let mut loaded = Doc::load(&file, id(author)).unwrap();
         let watcher = Watcher::new(&mut loaded);
@@ -42,37 +53,52 @@ fn costs(age: usize, edit: fn(&mut Tx<'_>)) -> [Cost; 3] {
     [opening, editing, applying]
 }
 
-/// At ten times the age, each step may cost `max` times as much.
-fn assert_ageless(max: u64, edit: fn(&mut Tx<'_>)) {
-    let [young, old] = [400, 4_000].map(|age| costs(age, edit));
-    for ((step, young), old) in STEPS.into_iter().zip(young).zip(old) {
-        assert!(old.allocations <= max * young.allocations, "{step}: {young:?}, and later {old:?}");
-        assert!(old.bytes <= max * young.bytes, "{step}: {young:?}, and later {old:?}");
+fn work_off_task(tx: &mut Tx<'_>) {
+    let mut tasks = tx.list("tasks");
+    tasks.push_map().put("done", false);
+    if tasks.len() > 50 {
+        tasks.map(10).unwrap().put("done", true);
+        tasks.delete(0);
     }
 }
 
+fn rewrite_note(tx: &mut Tx<'_>) {
+    let mut note = tx.text("note");
+    let len = note.len();
+    note.insert(len.saturating_sub(3), "wörd ");
+    if len > 500 {
+        note.delete(0..5);
+    }
+}
+
+/// A list is not ageless: each deleted element keeps a flag in a block, and the directory of those blocks is read.
 #[test]
-fn an_old_list_costs_little_more_than_a_young_one() {
-    // Each deleted element keeps a flag in a block, and loading reads the directory of those blocks. An overwrite
-    // decodes a block of removals, which is not full yet at the younger age.
-    assert_ageless(4, |tx| {
-        let mut tasks = tx.list("tasks");
-        tasks.push_map().put("done", false);
-        if tasks.len() > 50 {
-            tasks.map(10).unwrap().put("done", true);
-            tasks.delete(0);
-        }
-    });
+fn an_old_list_costs_less_than_its_past() {
+    let total = |save| costs(4_000, save, work_off_task).iter().map(|cost| cost.bytes).sum::<u64>();
+    let closed = total(Doc::save_quickly);
+    let open = total(Doc::save_compatible);
+    assert!(2 * closed < open, "{closed} bytes with a closed past, {open} with an open one");
 }
 
 #[test]
 fn an_old_text_costs_as_much_as_a_young_one() {
-    assert_ageless(2, |tx| {
-        let mut note = tx.text("note");
-        let len = note.len();
-        note.insert(len.saturating_sub(3), "wörd ");
-        if len > 500 {
-            note.delete(0..5);
-        }
+    let [young, old] = [400, 4_000].map(|age| costs(age, Doc::save_quickly, rewrite_note));
+    for ((step, young), old) in STEPS.into_iter().zip(young).zip(old) {
+        assert!(old.allocations <= 2 * young.allocations, "{step}: {young:?}, and later {old:?}");
+        assert!(old.bytes <= 2 * young.bytes, "{step}: {young:?}, and later {old:?}");
+    }
+}
+
+#[test]
+fn initial_content_does_not_open_the_past_of_a_download() {
+    let original = aged(4_000, rewrite_note);
+    let download = original.compact_delta(true);
+    let [empty, prepared] = [doc(WRITERS), initialized(WRITERS)].map(|mut device| {
+        let mut watcher = Watcher::new(&mut device);
+        let applying = cost(|| _ = device.apply_stored(&download).unwrap());
+        watcher.check(&device);
+        assert_eq!(device.value(), original.value());
+        applying.bytes
     });
+    assert!(prepared < 2 * empty, "{prepared} bytes with initial content, {empty} without");
 }

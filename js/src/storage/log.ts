@@ -297,7 +297,7 @@ export class Log {
   }
 
   #recordAfter(version: Spans, outbox: readonly Uint8Array[]): StoredRecord {
-    const blocks = covers(noSpans(), version) ? this.#replica.inBlocks() : undefined
+    const blocks = this.#replica.inBlocks(version)
     const note = isEqual(this.#note, this.#replica.note) ? {} : this.#replica.note
     return {
       delta: blocks ?? this.#replica.deltaAfter(version),

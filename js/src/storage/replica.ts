@@ -192,9 +192,9 @@ export class Replica {
     if (collected !== undefined) eraseDeleted(this.engine.raw, fromBase64(collected))
   }
 
-  /** The whole document as a delta that loads lazily, if it is large. Only a store may hold it. */
-  inBlocks(): Uint8Array | undefined {
-    return inBlocks(this.engine.raw)
+  /** The whole document as a delta that loads lazily, if it is large and all new to `version`. No daemon takes it. */
+  inBlocks(version: Spans = noSpans()): Uint8Array | undefined {
+    return inBlocks(this.engine.raw, version)
   }
 
   /** Returns false if the delta has to wait for earlier ones, and throws if it is invalid. `announce` must follow. */

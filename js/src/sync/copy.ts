@@ -189,11 +189,15 @@ export class Copy {
     this.#shared = { epoch, version, note }
     if (!this.#others.isShared(this.name)) return
     const isSameEpoch = epoch === shared.epoch
-    const delta = replica.deltaAfter(isSameEpoch ? shared.version : noSpans())
+    const since = isSameEpoch ? shared.version : noSpans()
+    // A plain delta would make both copies decode the past of a download.
+    const blocks = replica.unsynced === 0 ? replica.inBlocks(since) : undefined
+    const delta = blocks === undefined ? replica.deltaAfter(since) : undefined
     const isSameNote = isSameEpoch && isEqual(note, shared.note)
-    if (delta === undefined && outbox === undefined && isSameNote) return
+    if ((blocks ?? delta ?? outbox) === undefined && isSameNote) return
     this.#send({
       delta,
+      blocks,
       outbox: isSameEpoch ? outbox : replica.saveOutbox(),
       note: isSameNote ? undefined : note,
     })
@@ -211,7 +215,7 @@ export class Copy {
   }
 
   /** Throws if the delta is invalid. */
-  receive({ epoch, delta, outbox, note = {}, version, isReply }: Edits): void {
+  receive({ epoch, blocks, delta = blocks, outbox, note = {}, version, isReply }: Edits): void {
     const replica = this.replica
     if (this.#shared === undefined || this.#isClosed) return
     // The sender of an earlier epoch reads the store soon.
@@ -222,7 +226,7 @@ export class Copy {
     replica.enter(epoch)
     let isApplied: boolean
     try {
-      isApplied = replica.load({ delta, note, outbox: outbox ? [outbox] : [] })
+      isApplied = replica.load({ delta, isInBlocks: blocks !== undefined, note, outbox: outbox ? [outbox] : [] })
     } catch (error) {
       this.#handleRefusal(error)
       return

@@ -73,6 +73,8 @@ export interface Edits {
   readonly name: string
   readonly epoch: string
   readonly delta?: Uint8Array | undefined
+  /** Takes the place of `delta` for a first download. A tab of an earlier release ignores it. */
+  readonly blocks?: Uint8Array | undefined
   readonly outbox?: Uint8Array | undefined
   readonly note?: Note | undefined
   /** The sender's version, if it asks for what it lacks. */

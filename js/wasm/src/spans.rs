@@ -99,11 +99,13 @@ pub fn erase_deleted(doc: &RawDoc, before: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// The whole document as a compact delta, if it is large. Only `applyBlocks` accepts the result.
+/// The whole document as a compact delta, if it is large and all new to a replica at `since`. Only
+/// `applyBlocks` accepts the result.
 #[wasm_bindgen(js_name = inBlocks)]
-pub fn in_blocks(doc: &RawDoc) -> Result<Option<Vec<u8>>> {
+pub fn in_blocks(doc: &RawDoc, since: &[u8]) -> Result<Option<Vec<u8>>> {
     let doc = doc.settled()?;
-    Ok(doc.gains_from_compact().then(|| doc.compact_delta(true).to_bytes()))
+    let is_wanted = doc.gains_from_compact() && doc.is_new_to(&decode_version(since)?);
+    Ok(is_wanted.then(|| doc.compact_delta(true).to_bytes()))
 }
 
 #[wasm_bindgen(js_name = applyBlocks)]

@@ -103,3 +103,8 @@ pub(crate) fn hash(bytes: &[u8]) -> u64 {
 pub fn is_derived_id(id: ReplicaId) -> bool {
     Purpose::of(id).is_some()
 }
+
+/// Whether a version has at most initial content and other derived events.
+pub(crate) fn is_unedited(version: &crdt_core::VersionVector) -> bool {
+    version.iter().all(|(replica, _)| is_derived_id(replica))
+}

@@ -14,7 +14,7 @@ use crate::encoding::dependencies::dependencies;
 use crate::encoding::history::{has_history, without_history};
 use crate::encoding::snapshot::{encode_snapshot, is_snapshot};
 use crate::encoding::stored::{decode_stored, encode_stored, is_stored, refusal};
-use crate::graph::derived::is_derived_id;
+use crate::graph::derived::{is_derived_id, is_unedited};
 use crate::history::History;
 use crate::history::exchange::{Incoming, part_with_steps};
 use crate::merge::Merge;
@@ -278,11 +278,13 @@ impl Doc {
         result
     }
 
-    /// Applies a [stored delta](Self::stored_delta). An empty document takes its blocks without decoding them.
+    /// Applies a [stored delta](Self::stored_delta). A new document takes its blocks without decoding them.
     fn load_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
         validate_spans(&self.state, &delta.spans)?;
         let stored = Doc::with_indexed(decode_stored(delta)?);
-        if !self.version().is_empty() || self.keeps_history() && !stored.keeps_history() {
+        // An app writes its initial content before its first download, which has the same events.
+        let is_new = is_unedited(self.version()) && stored.version().covers(self.version());
+        if !is_new || self.keeps_history() && !stored.keeps_history() {
             let missing = stored.plain_delta(self.version(), stored.version());
             stored.state.check()?;
             return self.apply_stored(&missing);
@@ -326,6 +328,11 @@ impl Doc {
     /// those edits as duplicates.
     pub fn check_same_events(&self, delta: &Delta) -> Result<(), ApplyError> {
         self.compared_state(delta).map(drop)
+    }
+
+    /// Whether a replica at this version lacks events, and has no more than initial content.
+    pub fn is_new_to(&self, version: &VersionVector) -> bool {
+        is_unedited(version) && !version.covers(self.version())
     }
 
     pub fn attributions(&self) -> &Authors {
