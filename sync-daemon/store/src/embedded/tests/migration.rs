@@ -171,7 +171,7 @@ fn assert_is_upgraded(disk: &Disk) {
     let unchecked = db.begin_read().unwrap().open_table(META.unchecked()).unwrap();
     assert_eq!(
         (tables::format(db).unwrap(), unchecked.get(tables::FORMAT_KEY).unwrap().unwrap().value()),
-        (11, 11)
+        (12, 12)
     );
 }
 
