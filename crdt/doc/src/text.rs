@@ -476,8 +476,7 @@ impl Text {
     /// Whether two characters adjoin, without even a deleted one between them, and the second is numbered after the
     /// first.
     pub(crate) fn adjoin(&self, left: Dot, right: Dot) -> bool {
-        let text =
-            self.present().filter(|present| present.knows_next(left)).map_or(self, |present| present.text());
+        let text = self.for_next_of(left);
         let core = text.core();
         let ids = core.replicas.id(left).zip(core.replicas.id(right));
         ids.is_some_and(|(left, right)| text.pending().adjoin(core, left, right))

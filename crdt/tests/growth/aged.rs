@@ -1,6 +1,6 @@
 //! Using the present of a compact file costs about the same whatever the length of its past.
 
-use crdt::doc::Tx;
+use crdt::doc::{Tx, UndoManager, UndoOptions};
 use crdt::{Doc, Replicated};
 
 use crate::cost::{Cost, cost, measure};
@@ -101,4 +101,38 @@ fn initial_content_does_not_open_the_past_of_a_download() {
         applying.bytes
     });
     assert!(prepared < 2 * empty, "{prepared} bytes with initial content, {empty} without");
+}
+
+/// Undo asked the whole text whether a character had been deleted twice.
+#[test]
+fn undoing_a_new_edit_leaves_the_past_closed() {
+    let [young, old] = [400, 4_000].map(|age| {
+        let mut loaded = Doc::load(&aged(age, rewrite_note).save_quickly(), id(WRITERS)).unwrap();
+        let before = loaded.value();
+        let mut undo = UndoManager::new(&mut loaded, UndoOptions::default());
+        loaded.transact(1, |tx| tx.text("note").replace(100..103, "new"));
+        let undoing = cost(|| _ = undo.undo(&mut loaded, 2));
+        assert_eq!(loaded.value(), before);
+        undoing.bytes
+    });
+    assert!(old <= 2 * young, "{young} bytes, and later {old}");
+}
+
+/// A subscriber made the document search its graph once for each writer, to see who knew of the initial content.
+#[test]
+fn a_watched_download_is_linear_in_its_writers() {
+    let [few, many] = [40, 400].map(|writers| {
+        let mut original = initialized(0);
+        for writer in 0..writers {
+            original.set_author(id(writer));
+            original.transact(0, rewrite_note);
+        }
+        let download = original.compact_delta(true);
+        let mut device = initialized(writers);
+        let mut watcher = Watcher::new(&mut device);
+        let applying = cost(|| _ = device.apply_stored(&download).unwrap());
+        watcher.check(&device);
+        applying.bytes
+    });
+    assert!(many <= 20 * few, "{few} bytes for 40 writers, {many} for 400");
 }

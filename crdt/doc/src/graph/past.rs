@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use crdt_core::context::DotRanges;
 use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::EventGraph;
@@ -24,7 +25,14 @@ impl Past<'_> {
 impl EventGraph {
     /// Whether `other` happened before `event`. An event below the horizon counts as seen by all others.
     pub(crate) fn saw(&self, event: Dot, other: Dot) -> bool {
-        event != other && (self.forgotten().contains(other) || self.past(event, Some(other)).contains(other))
+        event != other
+            && (self.forgotten().contains(other) || self.past(event, Some(&[other])).contains(other))
+    }
+
+    /// Whether one of these events of other replicas directly precedes an event.
+    pub(crate) fn follows_one_of(&self, event: Dot, events: &DotRanges) -> bool {
+        let parents = self.all_parents().0.get(&event);
+        parents.is_some_and(|parents| parents.iter().any(|parent| events.contains(*parent)))
     }
 
     /// The events of other replicas that directly follow one of `replica`. Costs a pass over the graph.
@@ -43,14 +51,27 @@ impl EventGraph {
         Some(self.version.since(&seen).collect())
     }
 
+    /// Keeps the items whose events the author of `event` had not seen. Unlike [`unseen_by`](Self::unseen_by), this
+    /// searches no further back than to the oldest of them. Returns `None` if `event` is forgotten.
+    pub(crate) fn retain_unseen<T>(&self, event: Dot, items: &mut Vec<(Dot, T)>) -> Option<()> {
+        if self.forgotten().contains(event) {
+            return None;
+        }
+        items.retain(|(other, _)| !self.forgotten().contains(*other));
+        let wanted: Vec<Dot> = items.iter().map(|(other, _)| *other).collect();
+        let past = self.past(event, Some(&wanted));
+        items.retain(|(other, _)| !past.contains(*other));
+        Some(())
+    }
+
     /// The version that consists of these events and all that they depend on.
     pub(crate) fn with_ancestors(&self, heads: &VersionVector) -> VersionVector {
         let pasts = heads.iter().map(|(replica, seq)| self.past(Dot::new(replica, seq), None));
         pasts.fold(VersionVector::new(), |all, past| all.merged(past.base).merged(&past.reached))
     }
 
-    /// Searches for the ancestors of `event`, nearest first, until all are found or `wanted` is.
-    fn past(&self, event: Dot, wanted: Option<Dot>) -> Past<'_> {
+    /// Searches for the ancestors of `event`, nearest first, until all are found or all of `wanted` are.
+    fn past(&self, event: Dot, mut wanted: Option<&[Dot]>) -> Past<'_> {
         let mut past = Past { base: self.forgotten(), reached: VersionVector::new() };
         past.reached.advance(event.replica, event.seq);
         // The events whose parents are still to be followed.
@@ -61,8 +82,9 @@ impl EventGraph {
             {
                 past.base = landmark;
             }
-            if wanted.is_some_and(|wanted| past.contains(wanted)) {
-                break;
+            if let Some(wanted) = &mut wanted {
+                let Some(missing) = wanted.iter().position(|other| !past.contains(*other)) else { break };
+                *wanted = &wanted[missing..];
             }
             let after = span.after.max(past.base.get(span.replica));
             if after >= span.to {

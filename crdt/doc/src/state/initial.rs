@@ -11,6 +11,7 @@ pub(crate) mod records;
 mod rich_text;
 mod twins;
 
+use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, ReplicaId, Span};
 
@@ -85,6 +86,14 @@ impl<'a> InitialContent<'a> {
     pub(crate) fn is_unaware(&self, event: Dot, authors: &[ReplicaId]) -> bool {
         !authors.contains(&event.replica)
             && !authors.iter().any(|author| self.state.graph().saw(event, Dot::new(*author, 1)))
+    }
+
+    /// Whether a writer began these events without knowing the initial content of these authors.
+    pub(crate) fn has_unaware(&self, events: &DotRanges, authors: &[ReplicaId]) -> bool {
+        // A writer who builds on another knows as much. Searching the graph for each would take quadratic time.
+        let firsts = events.iter_ranges().map(|span| Dot::new(span.replica, span.after + 1));
+        let mut earliest = firsts.filter(|first| !self.state.graph().follows_one_of(*first, events));
+        earliest.any(|first| self.is_unaware(first, authors))
     }
 
     /// The edits that withdraw the superseded content under a key.

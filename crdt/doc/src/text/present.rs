@@ -187,6 +187,12 @@ impl Text {
         present.map_or(self, Present::text)
     }
 
+    /// A text in which the same character follows this one.
+    #[inline]
+    pub(super) fn for_next_of(&self, dot: Dot) -> &Text {
+        self.present().filter(|present| present.knows_next(dot)).map_or(self, Present::text)
+    }
+
     /// A text with the same operations among these events.
     #[inline]
     pub(super) fn for_events(&self, spans: &[Span]) -> &Text {

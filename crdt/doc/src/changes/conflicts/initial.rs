@@ -57,6 +57,7 @@ impl ConflictFinder<'_> {
             return Vec::new();
         }
         let nodes = self.state.nodes();
+        let has_derived = new.iter_ranges().any(|span| is_derived_id(span.replica));
         let mut keys = SortedSet::new();
         for node in recorder.changed() {
             let path = &nodes.path(node);
@@ -65,13 +66,9 @@ impl ConflictFinder<'_> {
                 Some(ContainerType::List) => initial.placers(path),
                 _ => &[],
             };
-            let is_rival = |span: Span| {
-                is_derived_id(span.replica)
-                    || initial.is_unaware(Dot::new(span.replica, span.after + 1), authors)
-            };
             if let Some((map, Key { name: Name::Str(key), .. })) = path.parent()
                 && !authors.is_empty()
-                && new.iter_ranges().any(is_rival)
+                && (has_derived || initial.has_unaware(new, authors))
             {
                 keys.insert((map.into(), key.clone()));
             }
@@ -100,15 +97,16 @@ impl ConflictFinder<'_> {
                         || !self.state.texts().get(&container).is_some_and(|text| text.touches(&earlier))
                 };
                 let may_supersede = |span: Span| {
-                    is_derived_id(span.replica)
-                        || key.ty != ContainerType::Map
-                            && container == *path
-                            && is_first(&span)
-                            && initial.is_unaware(Dot::new(span.replica, span.after + 1), authors)
+                    is_first(&span) && initial.is_unaware(Dot::new(span.replica, span.after + 1), authors)
+                };
+                let has_rival = || {
+                    key.ty != ContainerType::Map
+                        && container == *path
+                        && initial.has_unaware(new, authors)
+                        && new.iter_ranges().any(may_supersede)
                 };
                 let entry = (map, name.clone());
-                if !keys.contains(&entry)
-                    && (element.is_some_and(is_in_hidden) || new.iter_ranges().any(may_supersede))
+                if !keys.contains(&entry) && (has_derived || element.is_some_and(is_in_hidden) || has_rival())
                 {
                     keys.insert(entry);
                 }

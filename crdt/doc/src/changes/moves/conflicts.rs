@@ -134,12 +134,11 @@ impl ConflictFinder<'_> {
 
         // The trash loses nothing, but those whose work has gone there unseen have to be told.
         if let Some((deletion, _)) = nodes.trashed_around(record).and_then(|top| nodes.deletion_of(top)) {
-            let unseen = self.state.graph().unseen_by(deletion)?;
             let is_deletion = |event: &Dot| {
                 moves.iter().any(|(other, _, placement)| other == event && placement.is_deletion())
             };
             lost.retain(|(event, _)| event.replica != deletion.replica && !is_deletion(event));
-            lost.retain(|(event, _)| unseen.iter().any(|span| span.includes(&(*event).into())));
+            self.state.graph().retain_unseen(deletion, &mut lost)?;
             return self.loss(&Path::default(), None, deletion, lost);
         }
 

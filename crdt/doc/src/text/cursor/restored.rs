@@ -43,7 +43,8 @@ impl Text {
 
     /// Whether a character may have been deleted by several replicas concurrently.
     pub(crate) fn is_deleted_twice(&self, dot: Dot) -> bool {
-        let core = self.core();
+        // The past has not deleted a character that was visible when the text was loaded.
+        let core = self.for_next_of(dot).core();
         core.replicas.id(dot).is_some_and(|id| core.redeleted.until(id).is_some())
     }
 
