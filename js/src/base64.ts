@@ -6,6 +6,9 @@ interface Native {
   toBase64?: () => string
 }
 
+/** A call with many more arguments can overflow the stack. */
+const MAX_ARGUMENTS = 8192
+
 export function fromBase64(text: string): Uint8Array<ArrayBuffer> {
   const native = (Uint8Array as Native).fromBase64?.(text)
   if (native !== undefined) return native
@@ -16,7 +19,14 @@ export function fromBase64(text: string): Uint8Array<ArrayBuffer> {
 }
 
 export function toBase64(bytes: Uint8Array): string {
-  return (
-    (bytes as Native).toBase64?.() ?? btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
-  )
+  const native = (bytes as Native).toBase64?.()
+  if (native !== undefined) return native
+  let binary = ''
+  for (let start = 0; start < bytes.length; start += MAX_ARGUMENTS)
+    binary += Reflect.apply(
+      String.fromCharCode,
+      undefined,
+      bytes.subarray(start, start + MAX_ARGUMENTS),
+    ) as string
+  return btoa(binary)
 }

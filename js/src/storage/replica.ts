@@ -47,6 +47,13 @@ export interface ReplicaEvents {
   onImport(): void
 }
 
+/** The version at a revision of the engine. It has an entry for each writer that the document has ever had. */
+interface KnownVersion {
+  readonly revision: number
+  readonly spans: Spans
+  base64?: string
+}
+
 const OVERTAKEN = 'the last edits of a tab or process that had not yet heard of the new copy'
 
 /** A document, its note and the count of its unsynced edits, as the store, the other tabs and the daemon see them. */
@@ -62,7 +69,7 @@ export class Replica {
   /** The events that the app added in an earlier epoch, until it is known whether the new one has taken them into account. */
   #earlierEdits: Spans | undefined
   /** It is asked for many times after each change. */
-  #version: { revision: number; spans: Spans } | undefined
+  #version: KnownVersion | undefined
   #isImporting = false
   #unsynced = 0
 
@@ -96,9 +103,7 @@ export class Replica {
   }
 
   get version(): Spans {
-    if (this.#version?.revision !== this.engine.revision)
-      this.#version = { revision: this.engine.revision, spans: versionOf(this.engine.raw) }
-    return this.#version.spans
+    return this.#currentVersion().spans
   }
 
   /** The version to tell a daemon of. Initial content is sent only along with an edit. */
@@ -145,7 +150,7 @@ export class Replica {
       epoch: this.#epoch,
       unsynced: this.unsynced,
       format: 2,
-      ...(!this.isEmpty && { version: toBase64(this.version) }),
+      ...(!this.isEmpty && { version: this.#versionInBase64() }),
       ...(offered && { offered: offered.length === noSpans().length ? '' : toBase64(offered) }),
       ...(deletion !== undefined && { deletion }),
       ...(predecessors && { predecessors, sentPredecessors }),
@@ -249,7 +254,7 @@ export class Replica {
 
   /** Begins a new epoch. */
   replaceBy({ note, delta, received }: Successor): void {
-    const replaced = joinVersions(toBase64(this.version), this.#note.replaced, this.#note.overtaken)
+    const replaced = joinVersions(this.#versionInBase64(), this.#note.replaced, this.#note.overtaken)
     // Unless the new note says otherwise, the copy is still one of the same document.
     const { predecessors, sentPredecessors = 0 } = this.#note
     const lineage = predecessors && { predecessors, sentPredecessors }
@@ -262,7 +267,7 @@ export class Replica {
   /** Begins a new epoch with the present content, which replaces that of the other copies unless they do the same. */
   replaceOthers(): void {
     this.#epoch = nextSharedEpoch(this.#epoch)
-    this.addNote({ replaced: toBase64(this.version) })
+    this.addNote({ replaced: this.#versionInBase64() })
     this.announce()
   }
 
@@ -294,9 +299,20 @@ export class Replica {
     return this.#outbox.save()
   }
 
+  #currentVersion(): KnownVersion {
+    if (this.#version?.revision !== this.engine.revision)
+      this.#version = { revision: this.engine.revision, spans: versionOf(this.engine.raw) }
+    return this.#version
+  }
+
+  #versionInBase64(): string {
+    const version = this.#currentVersion()
+    return (version.base64 ??= toBase64(version.spans))
+  }
+
   /** Whether each event of this version is in the document, or was known when the document was replaced. */
   #accountsFor(version: string): boolean {
-    const known = joinVersions(this.#note.replaced, toBase64(this.version))
+    const known = joinVersions(this.#note.replaced, this.#versionInBase64())
     return covers(fromBase64(known), fromBase64(version))
   }
 
