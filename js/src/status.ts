@@ -20,6 +20,7 @@ export type SyncErrorCode =
   | 'protocol'
   | 'no-server'
   | 'closed'
+  | 'crashed'
   | 'wrong-user'
   | 'logged-out'
   | 'unsent-edits'
@@ -80,6 +81,7 @@ const REFUSALS: readonly SyncErrorCode[] = [
   'wrong-kind',
   'no-server',
   'closed',
+  'crashed',
   'wrong-user',
   'logged-out',
   'attachment-damaged',

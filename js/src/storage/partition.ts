@@ -1,3 +1,4 @@
+import { throwIfCrashed } from '../crash.js'
 import { messageOf, SyncError, type StatusError } from '../status.js'
 import { accountKey, dataKey, endKey, saveAccount, type Account } from './accounts.js'
 import { Blocked, type Change, type Key, type Store } from './store.js'
@@ -51,6 +52,8 @@ export class Partition {
     changes: readonly Change[],
     { witness, isUrgent = false }: { witness?: Key | undefined; isUrgent?: boolean } = {},
   ): Promise<boolean> {
+    // After a crash, every record seems damaged, and must not be set aside for that.
+    throwIfCrashed()
     if (this.#isEnded) throw new SyncError(LOGGED_OUT)
     const { id } = this.#account()
     try {

@@ -1,3 +1,4 @@
+import { onCrash } from '../crash.js'
 import type { Account } from '../storage/accounts.js'
 import type { Store } from '../storage/store.js'
 import { coalesce, unref, type Timer } from '../tasks.js'
@@ -48,6 +49,8 @@ export class Hub {
     data.onAccountChange(() => {
       if (data.ended !== undefined) this.#close()
     })
+    // Another tab takes over the connections.
+    this.#lifetime.signal.addEventListener('abort', onCrash(this.#close.bind(this)))
     watchPage(
       {
         onHide: data.saveBeforeExit.bind(data),

@@ -1,4 +1,5 @@
 import { checkFunction } from '../check.js'
+import { crashError, onCrash } from '../crash.js'
 import { isEqual } from '../equal.js'
 import { Listeners } from '../listeners.js'
 import type { Unsubscribe } from '../types.js'
@@ -24,7 +25,7 @@ export class StatusSource {
 
   /** It stays the same object until something in it changes. */
   get status(): Status {
-    const { state, unsynced, upload, error } = this.#read()
+    const { state, unsynced, upload, error } = this.#readUnlessCrashed()
     const status: Status = {
       state: state === 'synced' && unsynced > 0 ? 'syncing' : state,
       unsynced,
@@ -45,7 +46,7 @@ export class StatusSource {
     checkFunction(listener, 'listener')
     let last = this.status
     listener(last)
-    return this.#listeners.add(() => {
+    return this.#listen(() => {
       if (this.status !== last) listener((last = this.status))
     })
   }
@@ -54,14 +55,29 @@ export class StatusSource {
   until(outcome: () => StatusError | boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       const check = () => {
-        const result = outcome()
+        const result = crashError() ?? outcome()
         if (result === true) resolve()
         else if (result !== false) reject(new SyncError(result))
         else return
         stop()
       }
-      const stop = this.#listeners.add(check)
+      const stop = this.#listen(check)
       check()
     })
+  }
+
+  #readUnlessCrashed(): Reading {
+    const error = crashError()
+    if (error === undefined) return this.#read()
+    return { state: 'offline', unsynced: this.#status.unsynced, upload: undefined, error }
+  }
+
+  #listen(listener: () => void): Unsubscribe {
+    const stopChanges = this.#listeners.add(listener)
+    const stopCrash = onCrash(listener)
+    return () => {
+      stopChanges()
+      stopCrash()
+    }
   }
 }

@@ -1,6 +1,6 @@
 //! The WebAssembly side of the npm package: thin classes over `crdt`, which the TypeScript in `js/src` wraps.
 //!
-//! A panic would abort the module for all documents. So TypeScript checks the types of arguments, this crate checks
+//! A panic stops the module for all documents. So TypeScript checks the types of arguments, this crate checks
 //! them against the document before an edit, and nothing here calls back into the app.
 
 mod address;
@@ -23,6 +23,7 @@ mod memory;
 mod moves;
 mod outbox;
 mod pack;
+mod panic;
 mod rebase;
 mod session;
 mod spans;

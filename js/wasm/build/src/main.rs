@@ -4,12 +4,10 @@
 //! without a plugin. It is compressed first, so that Base64 adds almost nothing to a compressed download.
 
 mod fold;
-mod panics;
 mod renumber;
 mod reorder;
 mod similarity;
 mod streams;
-mod uniform;
 
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
@@ -50,11 +48,10 @@ fn embed(module: &Path, out: &Path, prefix: &str) -> Result<Vec<u8>> {
         .generate(out)?;
 
     let file = |name: &str| out.join(format!("{prefix}{name}"));
+    guard_exports(&file("bindings.js"))?;
     let mut bytes = fs::read(file("bindings_bg.wasm"))?;
     // A profiler needs the names of the functions.
     if !env::args().any(|argument| argument == "--names") {
-        bytes = panics::strip_panics(&bytes)?;
-        bytes = uniform::make_uniform(&bytes)?;
         bytes = fold::fold_functions(bytes)?;
         bytes = reorder::sort_functions(&bytes)?;
         wasmparser::validate(&bytes)?;
@@ -67,6 +64,15 @@ fn embed(module: &Path, out: &Path, prefix: &str) -> Result<Vec<u8>> {
     fs::remove_file(file("bindings_bg.wasm.d.ts"))?;
     println!("{prefix}module has {} bytes, and {} with gzip", bytes.len(), compressed.len());
     Ok(bytes)
+}
+
+/// Makes the bindings call the module through `guard` of `js/src/crash.ts`. wasm-bindgen has no hook for a trap.
+fn guard_exports(bindings: &Path) -> Result<()> {
+    const ASSIGNMENT: &str = "wasm = instance.exports;";
+    let source = fs::read_to_string(bindings)?;
+    ensure!(source.contains(ASSIGNMENT), "{} no longer contains `{ASSIGNMENT}`", bindings.display());
+    let guarded = source.replace(ASSIGNMENT, "wasm = guard(instance.exports);");
+    Ok(fs::write(bindings, guarded + "\nimport { guard } from '../crash.js';\n")?)
 }
 
 /// Zopfli takes some seconds, and makes smaller files than zlib or libdeflate, in the same format.

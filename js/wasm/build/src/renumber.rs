@@ -6,28 +6,22 @@ use anyhow::Result;
 use wasm_encoder::reencode::{Error, Reencode};
 use wasm_encoder::{CodeSection, FunctionSection, Module};
 use wasmparser::{
-    CodeSectionReader, CustomSectionReader, FuncType, FunctionBody, FunctionSectionReader, KnownCustom, Name,
-    Naming, Parser, Payload, TypeRef,
+    CodeSectionReader, CustomSectionReader, FunctionBody, FunctionSectionReader, Parser, Payload, TypeRef,
 };
 
 /// The functions that a module defines. A *position* counts only these, and an *index* counts the imported ones first.
 pub struct Functions<'a> {
     module: &'a [u8],
     imported: u32,
-    signatures: Vec<FuncType>,
     pub types: Vec<u32>,
     pub bodies: Vec<FunctionBody<'a>>,
 }
 
 impl<'a> Functions<'a> {
     pub fn of(module: &'a [u8]) -> Result<Self> {
-        let mut functions =
-            Functions { module, imported: 0, signatures: Vec::new(), types: Vec::new(), bodies: Vec::new() };
+        let mut functions = Functions { module, imported: 0, types: Vec::new(), bodies: Vec::new() };
         for payload in Parser::new(0).parse_all(module) {
             match payload? {
-                Payload::TypeSection(types) => {
-                    functions.signatures = types.into_iter_err_on_gc_types().collect::<Result<_, _>>()?
-                }
                 Payload::ImportSection(imports) => {
                     for import in imports.into_imports() {
                         functions.imported += u32::from(matches!(import?.ty, TypeRef::Func(_)));
@@ -41,27 +35,6 @@ impl<'a> Functions<'a> {
             }
         }
         Ok(functions)
-    }
-
-    pub fn parameter_counts(&self) -> Vec<usize> {
-        self.types.iter().map(|ty| self.signatures[*ty as usize].params().len()).collect()
-    }
-
-    /// The index and the name of each function that has a name.
-    pub fn names(&self) -> Result<Vec<(u32, &'a str)>> {
-        let mut names = Vec::new();
-        for payload in Parser::new(0).parse_all(self.module) {
-            let Payload::CustomSection(section) = payload? else { continue };
-            let KnownCustom::Name(subsections) = section.as_known() else { continue };
-            for subsection in subsections {
-                let Name::Function(functions) = subsection? else { continue };
-                for function in functions {
-                    let Naming { index, name } = function?;
-                    names.push((index, name));
-                }
-            }
-        }
-        Ok(names)
     }
 
     /// Returns the module with only the functions at the positions in `order`, and without custom sections such as the

@@ -4,6 +4,8 @@
 mod errors;
 mod keyring;
 mod pair;
+#[path = "../../src/panic.rs"]
+mod panic;
 mod steps;
 
 use std::fmt::Display;
