@@ -119,7 +119,7 @@ export class Doc extends MapHandle {
    * that predate moves refuse the document from then on, and report that.
    */
   enableMoves(): void {
-    this.engine.raw.enableMoves(this.address, Nested.Map)
+    this.engine.raw.enableMoves(this.locator, Nested.Map)
     this.engine.updated('local')
   }
 

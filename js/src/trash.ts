@@ -51,7 +51,7 @@ export class Trash {
     } else {
       if (!(list instanceof ListBase)) throw wrongType('list', 'the handle of a list', list)
       if (list.engine !== this.engine) throw new RangeError('a value can move only within its document')
-      this.engine.raw.restoreToIndex(id, list.address, checkIndex(index ?? list.length, 'index'))
+      this.engine.raw.restoreToIndex(id, list.locator, checkIndex(index ?? list.length, 'index'))
     }
     this.engine.updated('local')
   }

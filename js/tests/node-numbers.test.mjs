@@ -67,11 +67,15 @@ function play(seed, keepsNumbers) {
         undo.stopCapturing()
       }
     } catch (error) {
-      assert.ok(!(error instanceof WebAssembly.RuntimeError), error.stack)
+      assert.notEqual(error.code, 'crashed', error.stack)
       assert.doesNotMatch(error.message, /is not a function/)
       log.push(error.message)
     }
     log.push(JSON.stringify([doc.toJSON(), doc.version]))
+    for (const each of handles) {
+      if (!keepsNumbers) each.node = 0
+      log.push(JSON.stringify([each.path, each.length, each.keys?.(), each.toJSON()]))
+    }
   }
   return { log, numbered }
 }
@@ -95,12 +99,16 @@ test('after its first edit, a handle does not need its address', () => {
   card.put('n', 2)
   text.insert(0, 'a')
   list.push(1)
-  for (const handle of [card, list, text]) handle.address = undefined
+  for (const handle of [card, list, text]) handle.locator.address = '/elsewhere'
 
   card.put('n', 3)
   list.insert(0, 2)
   text.insert(1, 'b')
   assert.deepEqual(doc.toJSON(), { cards: { a: { n: 3, items: [2, { title: 'ab' }, 1] } } })
+  assert.deepEqual(card.keys(), ['items', 'n'])
+  assert.equal(list.get(0), 2)
+  assert.equal(text.toString(), 'ab')
+  assert.equal(text.path, '/cards/a/items/1/title')
 })
 
 test('a getter may edit the document while its object is being packed', () => {

@@ -11,8 +11,8 @@ import { parseAttachment, type Attachment } from './attachment.js'
 
 const CHANGED_ATTR = '$:attrs.'
 
-export function referencesIn({ engine, address, path }: Handle<unknown>): Attachment[] {
-  return [...search(engine, engine.raw.get(address, Expected.Any), path)]
+export function referencesIn({ engine, locator, path }: Handle<unknown>): Attachment[] {
+  return [...search(engine, engine.raw.get(locator, Expected.Any), path)]
 }
 
 /** A value inside a mark or a string has no pointer. */

@@ -2,10 +2,11 @@
 
 import { checkFunction, checkIndex, checkOptions, checkScalar, isBytes } from '../check.js'
 import { RawExcerpt } from '../generated/bindings.js'
+import { Locator } from '../locator.js'
 import { pack } from '../packed.js'
 import { newReplicaId } from '../replica-id.js'
 import type { Scalar } from '../types.js'
-import { segment, type Handle } from './handle.js'
+import { below, segment, type Handle } from './handle.js'
 import { checkMovable } from './moves.js'
 import type { ListBase } from './structure.js'
 
@@ -30,7 +31,7 @@ export function copyToIndex(
   checkIndex(index, 'index')
   const { newId = randomIdLike } = checkOptions(options, ['newId'])
   return copy(source, list, newId, (excerpt, ids) => {
-    excerpt.write(list.engine.raw, list.address, index, ids)
+    excerpt.write(list.engine.raw, list.locator, index, ids)
     return list.elementAddress(index)
   })
 }
@@ -42,7 +43,7 @@ export function copyToKey(
   key: string,
   options: CopyOptions,
 ): string {
-  const address = map.address + segment(key)
+  const destination = below(map, key)
   const { path = '' } = checkMovable(source)
   // A record that is kept under its id is recognized by that, so its copy must be kept under its id too.
   const defaultId = (old: Scalar) =>
@@ -50,9 +51,9 @@ export function copyToKey(
   const { newId = defaultId } = checkOptions(options, ['newId'])
   return copy(source, map, newId, (excerpt, ids) => {
     const { raw } = map.engine
-    if (raw.isDeclared() && raw.exists(address)) map.delete(key)
-    excerpt.write(raw, address, undefined, ids)
-    return raw.anchored(raw.recordAddress(address))
+    if (raw.isDeclared() && raw.exists(destination)) map.delete(key)
+    excerpt.write(raw, destination, undefined, ids)
+    return raw.anchored(new Locator(raw.recordAddress(destination)))
   })
 }
 
@@ -63,8 +64,8 @@ function copy(
   write: (excerpt: RawExcerpt, ids: Uint8Array) => string,
 ): string {
   checkFunction(newId, 'newId')
-  const { engine, address } = checkMovable(source)
-  const excerpt = new RawExcerpt(engine.raw, address)
+  const { engine, locator } = checkMovable(source)
+  const excerpt = new RawExcerpt(engine.raw, locator)
   try {
     const ids = (excerpt.ids() as Scalar[]).map((old) => checkScalar(newId(old), 'the result of newId'))
     return parent.engine.transact(() => write(excerpt, pack(ids)))

@@ -22,7 +22,7 @@ export function cursorAt(
   }
   if (!['previous', 'next'].includes(neighbour))
     throw wrongType('neighbour', '"previous" or "next"', neighbour)
-  const bytes = handle.engine.raw.cursor(handle.address, index, neighbour === 'previous')
+  const bytes = handle.engine.raw.cursor(handle.locator, index, neighbour === 'previous')
   return bytes === undefined ? UNWRITTEN : toBase64(bytes)
 }
 
@@ -30,7 +30,7 @@ export function cursorAt(
 export function positionOf(
   handle: Handle<unknown>,
   cursor: unknown,
-  find = (bytes: Uint8Array) => handle.engine.raw.position(handle.address, bytes),
+  find = (bytes: Uint8Array) => handle.engine.raw.position(handle.locator, bytes),
 ): number | undefined {
   if (typeof cursor !== 'string') return undefined
   if (cursor === UNWRITTEN) return 0

@@ -2,6 +2,7 @@ import { checkFunction, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
 import { copyOf } from '../equal.js'
 import { Expected } from '../generated/bindings.js'
+import { Locator } from '../locator.js'
 import { isWithin } from '../snapshot/position.js'
 import { Snapshot, type Reader, type Source } from '../snapshot/snapshot.js'
 import type { Change, Unsubscribe } from '../types.js'
@@ -12,24 +13,14 @@ const FIRST_ID = /\/~[#@]/
 /** The generation of a record, or the anchor of a container, in an address. */
 const IDENTITY = /~=\d+|~:[a-p]+/g
 
-/** The node number of a handle that has not edited yet. */
-export const NO_NODE = 0
-
-class NodeCell {
-  #node = NO_NODE
-
-  get(): number {
-    return this.#node
-  }
-
-  set(node: number): void {
-    this.#node = node
-  }
-}
-
 /** The part of an address that leads to a key. */
 export function segment(key: string): string {
   return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
+}
+
+/** The locator of whatever is under a key of a map. */
+export function below(map: Handle<unknown>, key: string): Locator {
+  return new Locator(map.address + segment(key))
 }
 
 // No handle may have a `#` member, which throws when the app calls the handle through a proxy.
@@ -43,34 +34,32 @@ export abstract class Handle<Content> {
   readonly engine: Engine
   /** @internal */
   readonly address: string
-  /**
-   * A plain field would fail in a frozen handle, and a private one behind a proxy.
-   * @internal
-   */
-  readonly nodeCell = new NodeCell()
+  /** @internal */
+  readonly locator: Locator
 
   /** @internal */
   constructor(engine: Engine, address: string) {
     this.engine = engine
     this.address = address
+    this.locator = new Locator(address)
   }
 
   /**
-   * The number of the container's node, which the last edit has returned. `js/wasm/src/handle.rs` describes its use.
+   * The number of the container's node, which tests reset to compare both ways of finding the container.
    * @internal
    */
   get node(): number {
-    return this.nodeCell.get()
+    return this.locator.node
   }
 
   /** @internal */
   set node(node: number) {
-    this.nodeCell.set(node)
+    this.locator.node = node
   }
 
   /** The JSON pointer that patches have for this container now; undefined if its record, element or node was removed. */
   get path(): string | undefined {
-    return this.engine.raw.pointer(this.address)
+    return this.engine.raw.pointer(this.locator)
   }
 
   /**
@@ -137,7 +126,7 @@ export abstract class Handle<Content> {
   }
 
   /** @internal */
-  protected read(expected = Expected.Any, rest = ''): unknown {
-    return this.engine.raw.get(this.address + rest, expected)
+  protected read(expected = Expected.Any): unknown {
+    return this.engine.raw.get(this.locator, expected)
   }
 }

@@ -32,13 +32,13 @@ export abstract class LeafHandle<Content> extends Handle<Content> {
 
   /** @internal */
   protected edit(value: Scalar): void {
-    this.engine.raw.editLeaf(this.address, this.leaf, value)
+    this.engine.raw.editLeaf(this.locator, this.leaf, value)
     this.engine.updated('local')
   }
 
   /** @internal */
   protected readLeaf(): unknown {
-    return this.engine.raw.readLeaf(this.address, this.leaf)
+    return this.engine.raw.readLeaf(this.locator, this.leaf)
   }
 }
 
@@ -77,7 +77,7 @@ export class CounterHandle extends LeafHandle<number> {
 
   /** Sets the counter to zero, so that only concurrent additions remain. */
   reset(): void {
-    this.engine.raw.resetCounter(this.address)
+    this.engine.raw.resetCounter(this.locator)
     this.engine.updated('local')
   }
 
@@ -89,12 +89,12 @@ export class CounterHandle extends LeafHandle<number> {
 /** A sorted set. If a member is added and deleted concurrently, it stays, unless this is a remove-wins set. */
 export class SetHandle<Member extends Scalar = Scalar> extends CollectionHandle<Member> {
   get size(): number {
-    return this.type === ANY_SCALAR ? this.engine.raw.setSize(this.address, this.leaf) : this.toJSON().length
+    return this.type === ANY_SCALAR ? this.engine.raw.setSize(this.locator, this.leaf) : this.toJSON().length
   }
 
   has(member: Member): boolean {
     return (
-      this.engine.raw.setHas(this.address, this.leaf, checkScalar(member, 'member')) &&
+      this.engine.raw.setHas(this.locator, this.leaf, checkScalar(member, 'member')) &&
       this.type.accepts(member)
     )
   }
@@ -104,7 +104,7 @@ export class SetHandle<Member extends Scalar = Scalar> extends CollectionHandle<
   }
 
   delete(member: Member): void {
-    this.engine.raw.setDelete(this.address, this.leaf, checkScalar(member, 'member'))
+    this.engine.raw.setDelete(this.locator, this.leaf, checkScalar(member, 'member'))
     this.engine.updated('local')
   }
 }

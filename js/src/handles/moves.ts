@@ -2,6 +2,7 @@
 
 import { checkIndex, checkString, wrongType } from '../check.js'
 import { Nested } from '../generated/bindings.js'
+import type { Locator } from '../locator.js'
 import { Handle } from './handle.js'
 
 const KINDS = { map: Nested.Map, list: Nested.List, text: Nested.Text }
@@ -34,26 +35,26 @@ export function checkFits(source: unknown, expected: unknown): void {
 
 /** Returns the address of the container after the move. */
 export function moveToKey(source: unknown, map: Handle<unknown>, key: string): string {
-  return move(source, map, (address, kind) =>
-    map.engine.raw.moveToKey(address, kind, map.address, checkString(key, 'key')),
+  return move(source, map, (moved, kind) =>
+    map.engine.raw.moveToKey(moved, kind, map.locator, checkString(key, 'key')),
   )
 }
 
 /** Returns the address of the container after the move. */
 export function moveToIndex(source: unknown, list: Handle<unknown>, index: number): string {
-  return move(source, list, (address, kind) =>
-    list.engine.raw.moveToIndex(address, kind, list.address, checkIndex(index, 'index')),
+  return move(source, list, (moved, kind) =>
+    list.engine.raw.moveToIndex(moved, kind, list.locator, checkIndex(index, 'index')),
   )
 }
 
 function move(
   source: unknown,
   parent: Handle<unknown>,
-  write: (address: string, kind: Nested) => string,
+  write: (moved: Locator, kind: Nested) => string,
 ): string {
-  const { engine, address, kind } = checkMovable(source)
+  const { engine, locator, kind } = checkMovable(source)
   if (engine !== parent.engine) throw new RangeError('a value can move only within its document')
-  const moved = write(address, KINDS[kind])
+  const address = write(locator, KINDS[kind])
   engine.updated('local')
-  return moved
+  return address
 }

@@ -19,7 +19,7 @@ import { UNTYPED, type Source } from '../snapshot/snapshot.js'
 import type { Input, Scalar, Shape, Storable, Value } from '../types.js'
 import { copyToIndex, copyToKey, type CopyOptions } from './copies.js'
 import { defaultRules, deleteValue } from './deletion.js'
-import { Handle, segment } from './handle.js'
+import { below, Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
 import { moveToIndex, moveToKey, type Movable } from './moves.js'
 import { ListBase, TreeBase, type TreeRow } from './structure.js'
@@ -27,9 +27,9 @@ import { TextHandle } from './text.js'
 
 function createIn<Created extends Movable>(map: MapHandle, handle: Created, kind: Nested): Created {
   const { raw } = map.engine
-  raw.create(handle.address, kind)
+  raw.create(handle.locator, kind)
   const isRecord = kind === Nested.Map && map.address !== ''
-  const created = isRecord ? (handle.withAddress(raw.anchored(handle.address)) as Created) : handle
+  const created = isRecord ? (handle.withAddress(raw.anchored(handle.locator)) as Created) : handle
   map.engine.updated('local')
   return created
 }
@@ -50,16 +50,16 @@ export class MapHandle extends Handle<Record<string, Value>> {
   readonly kind = 'map'
 
   get(key: string): Value | undefined {
-    return this.read(Expected.Any, segment(key)) as Value | undefined
+    return this.engine.raw.get(below(this, key), Expected.Any) as Value | undefined
   }
 
   has(key: string): boolean {
-    return this.engine.raw.exists(this.address + segment(key))
+    return this.engine.raw.exists(below(this, key))
   }
 
   /** The keys, sorted. */
   keys(): string[] {
-    return (this.engine.raw.mapKeys(this.address) as string[]).sort()
+    return (this.engine.raw.mapKeys(this.locator) as string[]).sort()
   }
 
   toJSON(): Record<string, Value> {
@@ -89,21 +89,14 @@ export class MapHandle extends Handle<Record<string, Value>> {
   put<Data extends object>(key: string, value: Input | (Data & Storable<Data>), shape?: Shape): void {
     const { raw } = this.engine
     if (isScalar(value) && shape === undefined)
-      this.node = raw.mapPut(this.node, this.address, checkString(key, 'key'), checkScalar(value, 'value'))
-    else
-      this.node = raw.mapPutValue(
-        this.node,
-        this.address,
-        segment(key),
-        packValue(value, 'value'),
-        packShape(shape),
-      )
+      raw.mapPut(this.locator, checkString(key, 'key'), checkScalar(value, 'value'))
+    else raw.mapPutValue(this.locator, segment(key), packValue(value, 'value'), packShape(shape))
     this.engine.updated('local')
   }
 
   /** Changes the content to this object. Only the differences become edits, so concurrent edits of other parts stay. */
   reconcile<Data extends object>(value: Data & Storable<Data>, shape?: Shape): void {
-    this.engine.raw.reconcile(this.address, packObject(value, 'value'), packShape(shape))
+    this.engine.raw.reconcile(this.locator, packObject(value, 'value'), packShape(shape))
     this.engine.updated('local')
   }
 
@@ -128,28 +121,28 @@ export class MapHandle extends Handle<Record<string, Value>> {
   delete(key: string): void {
     const rules = defaultRules(this.engine)
     if (rules !== undefined && this.has(key)) {
-      deleteValue(this.engine, this.address + segment(key), rules)
+      deleteValue(this.engine, below(this, key), rules)
       return
     }
-    this.node = this.engine.raw.mapDelete(this.node, this.address, checkString(key, 'key'), false)
+    this.engine.raw.mapDelete(this.locator, checkString(key, 'key'), false)
     this.engine.updated('local')
   }
 
   /** Takes away what this replica has seen under a key. Concurrent edits inside its value stay. In a declared document, a map or list is deleted as by `delete`. */
   remove(key: string): void {
-    const holds = (expected: Expected) => this.read(expected, segment(key)) !== undefined
+    const holds = (expected: Expected) => this.engine.raw.get(below(this, key), expected) !== undefined
     if (this.engine.raw.isDeclared() && (holds(Expected.Map) || holds(Expected.List))) {
       this.delete(key)
       return
     }
-    this.node = this.engine.raw.mapDelete(this.node, this.address, checkString(key, 'key'), true)
+    this.engine.raw.mapDelete(this.locator, checkString(key, 'key'), true)
     this.engine.updated('local')
   }
 
   /** The map under a key. Below the top level it counts as a record: if it exists now, the handle follows its moves, and edits throw after its deletion. */
   map(key: string): MapHandle {
-    const address = this.address + segment(key)
-    return new MapHandle(this.engine, this.address === '' ? address : this.engine.raw.recordAddress(address))
+    const address = this.address === '' ? segment(key) : this.engine.raw.recordAddress(below(this, key))
+    return new MapHandle(this.engine, address)
   }
 
   list<Element = Value>(key: string): ListHandle<Element> {
@@ -226,12 +219,12 @@ function insertPacked(
   values: Uint8Array,
   shape: Shape | undefined,
 ): void {
-  list.node = list.engine.raw.listInsert(list.node, list.address, index, values, packShape(shape))
+  list.engine.raw.listInsert(list.locator, index, values, packShape(shape))
   list.engine.updated('local')
 }
 
 function insertEmpty(list: ListBase<unknown>, index: number, kind: Nested): string {
-  list.node = list.engine.raw.listInsertNested(list.node, list.address, checkIndex(index, 'index'), kind)
+  list.engine.raw.listInsertNested(list.locator, checkIndex(index, 'index'), kind)
   // A listener may move the element.
   const address = list.elementAddress(index, kind)
   list.engine.updated('local')
@@ -285,7 +278,7 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
   /** Replaces an element. */
   put(index: number, value: Element, shape?: Shape): void {
     this.engine.raw.listPut(
-      this.address,
+      this.locator,
       checkIndex(index, 'index'),
       packValue(value, 'value'),
       packShape(shape),
@@ -296,7 +289,7 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly Element[], shape?: Shape): void {
     this.engine.raw.reconcile(
-      this.address,
+      this.locator,
       packValue(checkArray(values, 'values'), 'values'),
       packShape(shape),
     )

@@ -2,6 +2,7 @@
 
 import { checkIndex, checkString } from '../check.js'
 import type { Nested } from '../generated/bindings.js'
+import { Locator } from '../locator.js'
 import type { Cursor, Value } from '../types.js'
 import { cursorAt, positionOf, type Neighbour } from './cursors.js'
 import { defaultRules, deleteValue, type Rules } from './deletion.js'
@@ -11,7 +12,7 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
   readonly kind = 'list'
 
   get length(): number {
-    return this.engine.raw.listLength(this.node, this.address)
+    return this.engine.raw.listLength(this.locator)
   }
 
   [Symbol.iterator](): Iterator<Element> {
@@ -25,13 +26,13 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
 
   /** Moves an element, so that it has the index `to` afterwards. */
   move(from: number, to: number): void {
-    this.engine.raw.listMove(this.address, checkIndex(from, 'from'), checkIndex(to, 'to'))
+    this.engine.raw.listMove(this.locator, checkIndex(from, 'from'), checkIndex(to, 'to'))
     this.engine.updated('local')
   }
 
   /** The id of an element, which is the same on all replicas and stays when the element moves. */
   id(index: number): string {
-    return this.engine.raw.listId(this.address, checkIndex(index, 'index'))
+    return this.engine.raw.listId(this.locator, checkIndex(index, 'index'))
   }
 
   cursor(index: number, neighbour: Neighbour = 'next'): Cursor {
@@ -45,12 +46,12 @@ export abstract class ListBase<Element> extends Handle<Element[]> implements Ite
 
   /** @internal */
   protected readElement(index: number): unknown {
-    return this.engine.raw.listGet(this.address, checkIndex(index, 'index'))
+    return this.engine.raw.listGet(this.locator, checkIndex(index, 'index'))
   }
 
   /** @internal */
   elementAddress(index: number, kind?: Nested): string {
-    return `${this.address}/~#${this.engine.raw.listElement(this.address, checkIndex(index, 'index'), kind)}`
+    return `${this.address}/~#${this.engine.raw.listElement(this.locator, checkIndex(index, 'index'), kind)}`
   }
 }
 
@@ -64,11 +65,12 @@ export function deleteElements(
   // A range beyond the end is refused below, before anything is deleted.
   if (rules !== undefined && index + count <= list.length) {
     list.engine.transact(() => {
-      for (let left = count; left > 0; left--) deleteValue(list.engine, list.elementAddress(index), rules)
+      for (let left = count; left > 0; left--)
+        deleteValue(list.engine, new Locator(list.elementAddress(index)), rules)
     })
     return
   }
-  list.node = list.engine.raw.listDelete(list.node, list.address, index, count)
+  list.engine.raw.listDelete(list.locator, index, count)
   list.engine.updated('local')
 }
 
@@ -91,7 +93,7 @@ export abstract class TreeBase<Data> extends Handle<TreeRow<Data>[]> {
   /** Moves a node with everything below it. `index` counts the other children of the parent. */
   move(node: string, parent: string | null, index?: number): void {
     this.engine.raw.treeMove(
-      this.address,
+      this.locator,
       checkString(node, 'node'),
       checkParent(parent),
       checkOptionalIndex(index),
@@ -101,25 +103,25 @@ export abstract class TreeBase<Data> extends Handle<TreeRow<Data>[]> {
 
   /** Deletes a node with everything below it. */
   delete(node: string): void {
-    this.engine.raw.treeDelete(this.address, checkString(node, 'node'))
+    this.engine.raw.treeDelete(this.locator, checkString(node, 'node'))
     this.engine.updated('local')
   }
 
   has(node: string): boolean {
-    return this.engine.raw.treeHas(this.address, checkString(node, 'node'))
+    return this.engine.raw.treeHas(this.locator, checkString(node, 'node'))
   }
 
   children(parent: string | null = null): string[] {
-    return this.engine.raw.treeChildren(this.address, checkParent(parent)) as string[]
+    return this.engine.raw.treeChildren(this.locator, checkParent(parent)) as string[]
   }
 
   parent(node: string): string | null {
-    return this.engine.raw.treeParent(this.address, checkString(node, 'node')) ?? null
+    return this.engine.raw.treeParent(this.locator, checkString(node, 'node')) ?? null
   }
 
   /** @internal */
   protected createNode(parent: string | null, index: number | undefined): string {
-    return this.engine.raw.treeCreate(this.address, checkParent(parent), checkOptionalIndex(index))
+    return this.engine.raw.treeCreate(this.locator, checkParent(parent), checkOptionalIndex(index))
   }
 
   /** @internal */

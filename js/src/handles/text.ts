@@ -17,9 +17,8 @@ function writeMark(
   expand: Expand,
 ): void {
   checkRange(from, to)
-  text.node = text.engine.raw.textMark(
-    text.node,
-    text.address,
+  text.engine.raw.textMark(
+    text.locator,
     from,
     to,
     checkString(key, 'key'),
@@ -37,11 +36,11 @@ export class TextHandle extends Handle<string> {
   readonly kind = 'text'
 
   get length(): number {
-    return this.engine.raw.textLength(this.address)
+    return this.engine.raw.textLength(this.locator)
   }
 
   override toString(): string {
-    return this.engine.raw.textString(this.address)
+    return this.engine.raw.textString(this.locator)
   }
 
   toJSON(): string {
@@ -57,7 +56,7 @@ export class TextHandle extends Handle<string> {
   slice(from = 0, to = Infinity): string {
     const { length } = this
     const start = clamp(from, 'from', length)
-    return this.engine.raw.textSlice(this.address, start, Math.max(start, clamp(to, 'to', length)))
+    return this.engine.raw.textSlice(this.locator, start, Math.max(start, clamp(to, 'to', length)))
   }
 
   /**
@@ -73,11 +72,10 @@ export class TextHandle extends Handle<string> {
     checkIndex(index, 'index')
     checkString(text, 'text')
     const { raw } = this.engine
-    if (attributes === undefined) this.node = raw.textReplace(this.node, this.address, index, index, text)
+    if (attributes === undefined) raw.textReplace(this.locator, index, index, text)
     else
-      this.node = raw.textInsertWith(
-        this.node,
-        this.address,
+      raw.textInsertWith(
+        this.locator,
         index,
         text,
         packObject(attributes, 'attributes'),
@@ -93,13 +91,13 @@ export class TextHandle extends Handle<string> {
   /** Replaces `length` code units. The new text gets the attributes of the first one that it replaces. */
   splice(index: number, length: number, text = ''): void {
     const end = checkIndex(index, 'index') + checkIndex(length, 'length')
-    this.node = this.engine.raw.textReplace(this.node, this.address, index, end, checkString(text, 'text'))
+    this.engine.raw.textReplace(this.locator, index, end, checkString(text, 'text'))
     this.engine.updated('local')
   }
 
   /** Changes the text to this one with as few edits as it can find, so that marks, cursors and concurrent edits stay. */
   set(text: string): void {
-    this.node = this.engine.raw.textSet(this.node, this.address, checkString(text, 'text'))
+    this.engine.raw.textSet(this.locator, checkString(text, 'text'))
     this.engine.updated('local')
   }
 
@@ -114,12 +112,12 @@ export class TextHandle extends Handle<string> {
   /** The text as runs with equal attributes. */
   spans(from = 0, to = this.length): Span[] {
     checkRange(from, to)
-    return this.engine.raw.textSpans(this.address, from, to) as Span[]
+    return this.engine.raw.textSpans(this.locator, from, to) as Span[]
   }
 
   /** The attributes that text would get if it were inserted here. */
   attributesForInsert(index: number): Attributes {
-    return this.engine.raw.textAttributesForInsert(this.address, checkIndex(index, 'index')) as Attributes
+    return this.engine.raw.textAttributesForInsert(this.locator, checkIndex(index, 'index')) as Attributes
   }
 
   cursor(index: number, neighbour: Neighbour = 'next'): Cursor {

@@ -92,9 +92,9 @@ export class Mirror {
   /** The lines of the text as it is now. Those outside the changed range are the same objects as before. */
   read(): readonly Line[] {
     if (!this.isStale || this.#unchanged === undefined) return this.#lines
-    const { engine, address, length } = this.#text
+    const { engine, locator, length } = this.#text
     const { start, end } = length === this.#length ? this.#unchanged : { start: 0, end: 0 }
-    const { from, removed, rows } = this.#outline.refresh(engine.raw, address, start, end) as Refreshed
+    const { from, removed, rows } = this.#outline.refresh(engine.raw, locator, start, end) as Refreshed
     const lines = rows.map(lineOf)
     if (removed > 0 || lines.length > 0)
       this.#lines = this.#lines.slice(0, from).concat(lines, this.#lines.slice(from + removed))
@@ -107,23 +107,23 @@ export class Mirror {
 
   /** Replaces lines, which must be up to date. `blocks/edit.rs` in the Rust library describes the edit. */
   write(edit: object): void {
-    const { engine, address } = this.#text
-    this.#outline.write(engine.raw, address, JSON.stringify(edit))
+    const { engine, locator } = this.#text
+    this.#outline.write(engine.raw, locator, JSON.stringify(edit))
     engine.updated('local')
   }
 
   /** Replaces content in one line with the JSON of inline nodes. Returns false if that takes `write`. */
   splice(from: number, to: number, nodes: unknown): boolean {
-    const { engine, address } = this.#text
-    const hasWritten = this.#outline.splice(engine.raw, address, from, to, JSON.stringify(nodes))
+    const { engine, locator } = this.#text
+    const hasWritten = this.#outline.splice(engine.raw, locator, from, to, JSON.stringify(nodes))
     engine.updated('local')
     return hasWritten
   }
 
   /** Like `write`, for a text that was never written and a mirror that has not read it. Returns whether it has written. */
   initialize(edit: object): boolean {
-    const { engine, address } = this.#text
-    const hasWritten = this.#outline.initialize(engine.raw, address, JSON.stringify(edit))
+    const { engine, locator } = this.#text
+    const hasWritten = this.#outline.initialize(engine.raw, locator, JSON.stringify(edit))
     engine.updated('remote')
     return hasWritten
   }
@@ -145,20 +145,20 @@ export class Mirror {
   }
 
   position(cursor: Cursor): number | undefined {
-    const { engine, address } = this.#text
-    return positionOf(this.#text, cursor, (bytes) => this.#outline.offsetOf(engine.raw, address, bytes))
+    const { engine, locator } = this.#text
+    return positionOf(this.#text, cursor, (bytes) => this.#outline.offsetOf(engine.raw, locator, bytes))
   }
 
   /** For a cursor of this text. */
   isInDeletedBlock(cursor: Cursor): boolean {
-    const { engine, address } = this.#text
-    return engine.raw.isInDeletedBlock(address, fromBase64(cursor))
+    const { engine, locator } = this.#text
+    return engine.raw.isInDeletedBlock(locator, fromBase64(cursor))
   }
 
   /** Types at such a cursor, which brings its block back. Returns a cursor after the new text. */
   typeInDeletedBlock(cursor: Cursor, typed: string): Cursor | undefined {
-    const { engine, address } = this.#text
-    const end = engine.raw.typeInDeletedBlock(address, fromBase64(cursor), typed)
+    const { engine, locator } = this.#text
+    const end = engine.raw.typeInDeletedBlock(locator, fromBase64(cursor), typed)
     engine.updated('local')
     return end === undefined ? undefined : this.#text.cursor(end, 'previous')
   }

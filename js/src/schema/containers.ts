@@ -2,7 +2,7 @@
 
 import { checkArray } from '../check.js'
 import type { Expected } from '../generated/bindings.js'
-import { segment, type Handle } from '../handles/handle.js'
+import { below, segment, type Handle } from '../handles/handle.js'
 import type { MapHandle } from '../handles/nested.js'
 import { pack, Packer, Tag } from '../packed.js'
 import type { Value } from '../types.js'
@@ -47,7 +47,7 @@ export function packTyped(
 
 /** Writes a packed container that has content in place of the value under a key. */
 export function putPacked(map: MapHandle, key: string, bytes: Uint8Array): void {
-  map.node = map.engine.raw.putTyped(map.node, map.address, key, bytes)
+  map.engine.raw.putTyped(map.locator, key, bytes)
   map.engine.updated('local')
 }
 
@@ -58,14 +58,14 @@ export function packLayout(behaviour: Behaviour<unknown, unknown, unknown>, out:
 
 /** The content of a map or a list, as its schema reads it. */
 export function readTyped(
-  { engine, address }: Handle<unknown>,
+  { engine, locator }: Handle<unknown>,
   expected: Expected,
   behaviour: Behaviour<unknown, unknown, unknown>,
 ): unknown {
   const layout = Packer.build((out) => {
     packLayout(behaviour, out)
   })
-  return engine.raw.getTyped(address, expected, layout, behaviour)
+  return engine.raw.getTyped(locator, expected, layout, behaviour)
 }
 
 /** The `replace` of a container that shows as an object or an array. */
@@ -81,8 +81,8 @@ export function replaceCollection<Init>(
     return
   }
   // An empty value deletes only the entries that are here, and keeps those that others add.
-  const { engine, node, address } = map
-  map.node = engine.raw.mapPutValue(node, address, segment(key), pack(input as Value), packRules(this, input))
+  const { engine, locator } = map
+  engine.raw.mapPutValue(locator, segment(key), pack(input as Value), packRules(this, input))
   engine.updated('local')
 }
 
@@ -95,7 +95,7 @@ export function fillSequence<Init extends string | readonly unknown[]>(
 ): void {
   // That is how Rust starts an optional value, which it recognizes by the null.
   if (input.length > 0 && !map.engine.raw.isDeclared()) map.put(key, null)
-  reconcile(map.engine, map.address + segment(key), this, input)
+  reconcile(map.engine, below(map, key), this, input)
 }
 
 /** The rules of the shape that gives checked input the types of its schema, each as its name and its pattern. */

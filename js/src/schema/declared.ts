@@ -4,8 +4,9 @@ import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
 import { Expected } from '../generated/bindings.js'
 import { deleteValue } from '../handles/deletion.js'
-import { segment } from '../handles/handle.js'
+import { below } from '../handles/handle.js'
 import type { MapHandle } from '../handles/nested.js'
+import type { Locator } from '../locator.js'
 import { pack } from '../packed.js'
 import { reconcile, rulesFor } from './reconcile.js'
 import { declaredRules, idOf, isRecord, needsReconciling, type Field } from './records.js'
@@ -20,24 +21,24 @@ export function putDeclared(
   records: Records,
 ): void {
   const { engine } = map
-  const address = map.address + segment(key)
+  const locator = below(map, key)
   const stored = map.get(key)
   const isOwnRecord = isRecord(field, input, records)
   const isOther = isOwnRecord && (stored === undefined || !isEqual(idOf(stored), idOf(input)))
-  if (isOther && stored !== undefined) deleteValue(engine, address, declaredRules(field, records))
+  if (isOther && stored !== undefined) deleteValue(engine, locator, declaredRules(field, records))
   if (isOther && field.intent === undefined) {
     field.replace(map, key, input)
-    adopt(engine, address, field, records)
+    adopt(engine, locator, field, records)
   } else if (isOwnRecord || needsReconciling(field, records)) {
-    reconcile(engine, address, field, input, records)
+    reconcile(engine, locator, field, input, records)
   } else {
     field.replace(map, key, input)
   }
 }
 
-/** Brings back the records whose ids are in the value that has just been created at an address. */
-export function adopt(engine: Engine, address: string, field: Field, records: Records): void {
-  const created: unknown = engine.raw.get(address, Expected.Any)
+/** Brings back the records whose ids are in the value that has just been created. */
+export function adopt(engine: Engine, locator: Locator, field: Field, records: Records): void {
+  const created: unknown = engine.raw.get(locator, Expected.Any)
   if (isRecord(field, created, records) || needsReconciling(field, records))
-    engine.raw.adopt(address, pack(rulesFor(field, created, records)))
+    engine.raw.adopt(locator, pack(rulesFor(field, created, records)))
 }

@@ -5,10 +5,11 @@ import type { Engine } from '../engine.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { copyToIndex, copyToKey, type CopyOptions } from '../handles/copies.js'
 import { deleteValue } from '../handles/deletion.js'
-import { Handle, NO_NODE, segment } from '../handles/handle.js'
+import { below, Handle, segment } from '../handles/handle.js'
 import { checkFits, moveToIndex, moveToKey, type Movable } from '../handles/moves.js'
 import { MapHandle } from '../handles/nested.js'
 import { deleteElements, ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
+import { Locator } from '../locator.js'
 import { Packer, Tag } from '../packed.js'
 import type { Source } from '../snapshot/snapshot.js'
 import { packPart, packTyped, putPacked, readTyped } from './containers.js'
@@ -32,7 +33,7 @@ export class ValueHandle<Type> extends Handle<Type> {
   }
 
   set(value: Type): void {
-    this.engine.raw.editLeaf(this.address, Leaf.Plain, this.schema.behaviour.check(value, 'value'))
+    this.engine.raw.editLeaf(this.locator, Leaf.Plain, this.schema.behaviour.check(value, 'value'))
     this.engine.updated('local')
   }
 
@@ -47,21 +48,21 @@ type SourceFor<Field extends Schema> = Extract<HandleOf<Field>, Movable>
 type TypedContainer = Movable & { readonly records: Records | undefined }
 
 /** Runs an edit. With a declared schema, it is one transaction, which first declares the document. */
-function declaring<Result>({ engine, address, records }: TypedContainer, edit: () => Result): Result {
+function declaring<Result>({ engine, locator, records }: TypedContainer, edit: () => Result): Result {
   if (records === undefined) return edit()
   return engine.transact(() => {
-    if (!engine.raw.isDeclared()) engine.raw.declare(address)
+    if (!engine.raw.isDeclared()) engine.raw.declare(locator)
     return edit()
   })
 }
 
 /** Runs an edit of a map or list, whose arguments have been checked. If the schema asks for moves or the trash, the edit enables them. */
 function withMoves<Result>(handle: TypedContainer, { behaviour }: Schema, edit: () => Result): Result {
-  const { engine, address, kind, records } = handle
+  const { engine, locator, kind, records } = handle
   if (records !== undefined) return declaring(handle, edit)
   if (behaviour.parts?.hasMovables !== true || engine.raw.hasMoves()) return edit()
   return engine.transact(() => {
-    engine.raw.enableMoves(address, kind === 'list' ? Nested.List : Nested.Map)
+    engine.raw.enableMoves(locator, kind === 'list' ? Nested.List : Nested.Map)
     return edit()
   })
 }
@@ -117,8 +118,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
     const checked = behaviour.check(value, key)
     withMoves(this, this.schema, () => {
       if (this.records !== undefined) putDeclared(this.untyped, key, behaviour, checked, this.records)
-      else if (behaviour.parts?.hasMovables)
-        reconcile(this.engine, this.address + segment(key), behaviour, checked)
+      else if (behaviour.parts?.hasMovables) reconcile(this.engine, below(this, key), behaviour, checked)
       else behaviour.replace(this.untyped, key, checked)
     })
   }
@@ -129,7 +129,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    */
   reconcile(value: ObjectInit<Of>): void {
     const { behaviour } = this.schema
-    reconcile(this.engine, this.address, behaviour, behaviour.check(value, 'value'), this.records)
+    reconcile(this.engine, this.locator, behaviour, behaviour.check(value, 'value'), this.records)
   }
 
   /** Like `MapHandle.moveHere`, for a container with the schema of this key. */
@@ -155,7 +155,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
     const { behaviour } = this.field(key)
     withMoves(this, this.schema, () => {
       if (this.records === undefined || !this.untyped.has(key)) this.untyped.delete(key)
-      else deleteValue(this.engine, this.address + segment(key), declaredRules(behaviour, this.records))
+      else deleteValue(this.engine, below(this, key), declaredRules(behaviour, this.records))
     })
   }
 
@@ -203,11 +203,14 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
   /** The handle for a key. It follows the moves of a value that exists now. If that is an object, edits throw after its deletion. */
   override at<Key extends string>(key: Key): HandleOf<Record<string, Entry>[Key]> {
     const { kind, behaviour } = this.field(key)
-    const address = this.address + segment(key)
-    if (kind === 'map')
-      return behaviour.open(this.engine, this.engine.raw.recordAddress(address), this.records)
+    const entry = below(this, key)
+    if (kind === 'map') return behaviour.open(this.engine, this.engine.raw.recordAddress(entry), this.records)
     const canMove = kind === 'list' || kind === 'text'
-    return behaviour.open(this.engine, canMove ? this.engine.raw.anchored(address) : address, this.records)
+    return behaviour.open(
+      this.engine,
+      canMove ? this.engine.raw.anchored(entry) : entry.address,
+      this.records,
+    )
   }
 
   get(key: string): Infer<Entry> | undefined {
@@ -234,10 +237,10 @@ function insertTyped(
 ): void {
   const { engine, records } = list
   const following = records === undefined ? 0 : list.length - index
-  list.node = engine.raw.insertTyped(list.node, list.address, index, elements)
+  engine.raw.insertTyped(list.locator, index, elements)
   if (records === undefined || behaviour.parts === undefined) return
   for (let at = index; at < list.length - following; at++)
-    adopt(engine, list.elementAddress(at), behaviour, records)
+    adopt(engine, new Locator(list.elementAddress(at)), behaviour, records)
 }
 
 /** An edit beyond the end of the list throws, and must not have enabled moves by then. */
@@ -314,7 +317,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly InitOf<Element>[]): void {
     const { behaviour } = this.schema
-    reconcile(this.engine, this.address, behaviour, behaviour.check(values, 'values'), this.records)
+    reconcile(this.engine, this.locator, behaviour, behaviour.check(values, 'values'), this.records)
   }
 
   /** Like `ListHandle.moveHere`, for a container with the schema of the elements. */
@@ -367,7 +370,7 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
     const { bytes } = packTyped(this.dataSchema.behaviour, data, 'data')
     return this.engine.transact(() => {
       const node = this.createNode(parent, index)
-      this.engine.raw.fillTyped(NO_NODE, this.dataAddress(node), bytes)
+      this.engine.raw.fillTyped(new Locator(this.dataAddress(node)), bytes)
       return node
     })
   }

@@ -10,6 +10,7 @@ import { Expected } from '../generated/bindings.js'
 import type { Rules } from '../handles/deletion.js'
 import { segment } from '../handles/handle.js'
 import { MapHandle } from '../handles/nested.js'
+import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
 import { declaredRules, idOf, isRecord, type Field } from './records.js'
@@ -19,21 +20,21 @@ import { TrashedRecords } from './trashed.js'
 /** A declared shape that takes nothing inside the value for a record, not even the rows of a tree. */
 const NO_RECORDS_INSIDE: Rules = [['movable', ''], ['declared'], ['placed']]
 
-/** Writes checked input to the map or list at an address. */
+/** Writes checked input to a map or list. */
 export function reconcile(
   engine: Engine,
-  address: string,
+  locator: Locator,
   field: Field,
   input: unknown,
   records?: Records,
 ): void {
   const { raw } = engine
   const trashed = records === undefined ? undefined : new TrashedRecords(engine)
-  const plan = new Plan(field, input, raw.get(address, Expected.Any), records, trashed)
+  const plan = new Plan(field, input, raw.get(locator, Expected.Any), records, trashed)
   engine.transact(() => {
-    if (records !== undefined && !raw.isDeclared()) raw.declare(address)
-    raw.reconcile(address, pack(plan.value as Value), pack(plan.rules))
-    const top = raw.pointer(address) ?? ''
+    if (records !== undefined && !raw.isDeclared()) raw.declare(locator)
+    raw.reconcile(locator, pack(plan.value as Value), pack(plan.rules))
+    const top = raw.pointer(locator) ?? ''
     for (const { map, key, field, input, isNew } of plan.replacements) {
       const parent = new MapHandle(engine, raw.addressAt(top + map))
       // A record that has come back from the trash has brought its own container, with the edits of others.
@@ -42,7 +43,7 @@ export function reconcile(
       field.replace(parent, key, input)
       // Rust must count this edit as part of the write, or a drag that removes the original next would not find its copy.
       if (records !== undefined && parent.has(key))
-        raw.adopt(parent.address + segment(key), pack(NO_RECORDS_INSIDE))
+        raw.adopt(new Locator(parent.address + segment(key)), pack(NO_RECORDS_INSIDE))
     }
   })
 }

@@ -1,6 +1,7 @@
 import { isPlainObject } from '../check.js'
 import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
+import type { Locator } from '../locator.js'
 import { setEntry } from '../packed.js'
 import type { Change, Patch, Unsubscribe } from '../types.js'
 import type { Batch } from './batch.js'
@@ -49,7 +50,7 @@ export interface Source {
 /** What a snapshot needs from a handle. */
 interface Subject {
   readonly engine: Engine
-  readonly address: string
+  readonly locator: Locator
   readonly path: string | undefined
   readonly mayHaveMoved: boolean
   readonly source: Source
@@ -159,12 +160,12 @@ export class Snapshot<Content> {
   }
 
   #load(): void {
-    const { engine, address, path, mayHaveMoved } = this.#handle
+    const { engine, locator, path, mayHaveMoved } = this.#handle
     const loaded = this.#source.load()
     this.#store(this.#stored === undefined ? loaded : share(this.#stored, loaded))
     this.#pointer = path
-    this.#route = mayHaveMoved && path !== undefined ? engine.raw.addressAt(path) : address
-    this.#isAdrift = mayHaveMoved && engine.raw.isAdrift(address)
+    this.#route = mayHaveMoved && path !== undefined ? engine.raw.addressAt(path) : locator.address
+    this.#isAdrift = mayHaveMoved && engine.raw.isAdrift(locator)
     this.#revision = engine.revision
     this.#isAhead = engine.isInTransaction
   }

@@ -8,8 +8,10 @@
 //! made. While that container exists, the address leads to it wherever it is, and the steps up to there do not count.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use crdt::doc::{ListMut, MapMut, Ref, Scalar, TextMut, TreeMut, Tx, Value};
+use crdt::internal::ShownNode;
 use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
 
@@ -17,16 +19,28 @@ use crate::anchor;
 use crate::convert::parse_dot;
 use crate::error::{Result, error, range_error, type_error};
 
-enum Step<'a> {
-    Key(Cow<'a, str>),
+/// What a [handle](crate::handle) has been resolved to.
+pub(crate) enum Resolved {
+    Node(ShownNode),
+    /// The container has to be looked up, and need not exist.
+    Address(String),
+}
+
+impl Resolved {
+    pub(crate) const ROOT: Resolved = Resolved::Address(String::new());
+}
+
+enum Step {
+    /// The bytes of the pointer that have the key, escaped.
+    Key(Range<usize>),
     Element(usize),
     Node(Dot),
 }
 
-/// An address, resolved in the present state of a document.
-pub(crate) struct Place<'a> {
+/// The way to a container in the present state of a document.
+pub(crate) struct Place {
     /// Each step, with the length of the pointer before it.
-    steps: Vec<(usize, Step<'a>)>,
+    steps: Vec<(usize, Step)>,
     pointer: String,
     is_adrift: bool,
 }
@@ -60,21 +74,33 @@ pub(crate) fn check_depth(depth: usize) -> Result<()> {
     Ok(())
 }
 
-/// The JSON pointer of an address; `None` if a record, an element or a node on the way is gone.
-pub(crate) fn pointer_of<'a>(doc: &Doc, address: &'a str) -> Result<Option<Cow<'a, str>>> {
+/// The JSON pointer of a container; `None` if a record, an element or a node on the way is gone.
+pub(crate) fn pointer_of<'a>(doc: &Doc, at: &'a Resolved) -> Result<Option<Cow<'a, str>>> {
+    let address = match at {
+        Resolved::Node(node) => return Ok(doc.pointer_of_shown(*node).map(Cow::Owned)),
+        Resolved::Address(address) => address,
+    };
     if !address.bytes().any(|byte| byte == b'~' || byte.is_ascii_digit()) {
         return Ok(Some(address.into()));
     }
-    Ok(Place::find(doc, address)?.filter(|place| place.is_unambiguous(doc)).map(|place| place.pointer.into()))
+    Ok(Place::find(doc, at)?.filter(|place| place.is_unambiguous(doc)).map(|place| place.pointer.into()))
 }
 
-impl<'a> Place<'a> {
-    fn find(doc: &Doc, address: &'a str) -> Result<Option<Self>> {
-        let anchored = if doc.has_moves() { anchor::innermost(doc, address) } else { None };
-        let (mut steps, mut pointer, rest) = match anchored {
-            Some((pointer, rest)) => (steps_to(doc, &pointer), pointer, rest),
-            None => (Vec::new(), String::new(), address),
-        };
+/// The JSON pointer of the innermost container on the way that is known by its id, and the address from there on.
+fn start_of<'a>(doc: &Doc, at: &'a Resolved) -> Option<(String, &'a str)> {
+    match at {
+        Resolved::Node(node) => Some((doc.pointer_of_shown(*node)?, "")),
+        Resolved::Address(address) => {
+            let anchored = if doc.has_moves() { anchor::innermost(doc, address) } else { None };
+            Some(anchored.unwrap_or((String::new(), address)))
+        }
+    }
+}
+
+impl Place {
+    fn find(doc: &Doc, at: &Resolved) -> Result<Option<Self>> {
+        let Some((mut pointer, rest)) = start_of(doc, at) else { return Ok(None) };
+        let mut steps = steps_to(doc, &pointer);
         for segment in rest.split('/').skip(1) {
             let (segment, _) = anchor::split(segment);
             let start = pointer.len();
@@ -94,7 +120,7 @@ impl<'a> Place<'a> {
                 if generation.is_some_and(|generation| is_deleted(doc, &pointer, generation)) {
                     return Ok(None);
                 }
-                Step::Key(unescape(key))
+                Step::Key(start + 1..pointer.len())
             };
             steps.push((start, step));
         }
@@ -106,20 +132,20 @@ impl<'a> Place<'a> {
     fn is_unambiguous(&self, doc: &Doc) -> bool {
         self.steps.iter().all(|(start, step)| {
             let parent = || doc.at_pointer(&self.pointer[..*start]);
-            !matches!(step, Step::Key(key) if key.parse::<usize>().is_ok())
+            !matches!(step, Step::Key(key) if self.pointer[key.clone()].parse::<usize>().is_ok())
                 || parent().is_map()
                 || !parent().exists()
         })
     }
 
     /// `None` if there cannot be anything at the address.
-    pub(crate) fn for_read(doc: &Doc, address: &'a str) -> Result<Option<Self>> {
-        Ok(Self::find(doc, address)?.filter(|place| place.depth() <= Doc::MAX_DEPTH))
+    pub(crate) fn for_read(doc: &Doc, at: &Resolved) -> Result<Option<Self>> {
+        Ok(Self::find(doc, at)?.filter(|place| place.depth() <= Doc::MAX_DEPTH))
     }
 
     /// Fails unless the container can be edited, and the edit would show.
-    pub(crate) fn for_edit(doc: &Doc, address: &'a str, target: Target) -> Result<Self> {
-        let place = Self::find(doc, address)?.ok_or_else(removed)?;
+    pub(crate) fn for_edit(doc: &Doc, at: &Resolved, target: Target) -> Result<Self> {
+        let place = Self::find(doc, at)?.ok_or_else(removed)?;
         let has_children = matches!(target, Target::List | Target::Map | Target::Tree);
         check_depth(place.depth() + usize::from(has_children))?;
         place.check_shown(doc, target)?;
@@ -179,12 +205,24 @@ impl<'a> Place<'a> {
     }
 
     pub(crate) fn edit(&self, tx: &mut Tx<'_>, edit: Edit<'_>) -> Result<()> {
-        descend(Slot::Root(tx), &self.steps, edit)
+        self.descend(Slot::Root(tx), &self.steps, edit)
+    }
+
+    fn descend(&self, slot: Slot<'_, '_>, steps: &[(usize, Step)], edit: Edit<'_>) -> Result<()> {
+        let Some(((_, step), rest)) = steps.split_first() else { return edit(slot) };
+        match step {
+            Step::Key(key) => {
+                let key = unescape(&self.pointer[key.clone()]);
+                slot.with_map(|map| self.descend(Slot::Key(map, &key), rest, edit))
+            }
+            Step::Element(index) => self.descend(Slot::Element(&mut slot.list()?, *index), rest, edit),
+            Step::Node(node) => self.descend(Slot::Node(&mut slot.tree()?, *node), rest, edit),
+        }
     }
 }
 
 /// The steps of a JSON pointer, each with the length of the pointer before it.
-fn steps_to(doc: &Doc, pointer: &str) -> Vec<(usize, Step<'static>)> {
+fn steps_to(doc: &Doc, pointer: &str) -> Vec<(usize, Step)> {
     let mut steps = Vec::new();
     let mut end = 0;
     let mut segments = pointer.split('/').skip(1);
@@ -196,13 +234,13 @@ fn steps_to(doc: &Doc, pointer: &str) -> Vec<(usize, Step<'static>)> {
             // The row of a node is followed by `data`.
             end += segments.next().map_or(0, |data| 1 + data.len());
         }
-        steps.push((start, item.unwrap_or_else(|| Step::Key(unescape(segment).into_owned().into()))));
+        steps.push((start, item.unwrap_or(Step::Key(start + 1..end))));
     }
     steps
 }
 
 /// The step to an index of a list or a tree; `None` if the parent is neither.
-fn item_step(doc: &Doc, parent: &str, index: usize) -> Option<Step<'static>> {
+fn item_step(doc: &Doc, parent: &str, index: usize) -> Option<Step> {
     if doc.at_pointer(parent).list_len().is_some() {
         return Some(Step::Element(index));
     }
@@ -236,15 +274,11 @@ pub(crate) fn of_pointer(doc: &Doc, pointer: &str) -> String {
     address
 }
 
-/// The address of the map at `address`, through which edits fail once that map has been deleted.
-pub(crate) fn of_record(doc: &Doc, address: &str) -> Result<String> {
-    let mut record = address.to_owned();
-    if let Some(pointer) = pointer_of(doc, address)?
-        && push_generation(&mut record, doc, &pointer)
-    {
-        anchor::push(&mut record, doc, &pointer);
+/// Extends the address of the map at a JSON pointer, so that edits through it fail once that map has been deleted.
+pub(crate) fn bind_to_record(address: &mut String, doc: &Doc, pointer: &str) {
+    if push_generation(address, doc, pointer) {
+        anchor::push(address, doc, pointer);
     }
-    Ok(record)
 }
 
 /// Appends the generation of the map at a JSON pointer. Returns whether there is such a map.
@@ -277,15 +311,6 @@ pub(crate) fn other_type(pointer: &str) -> JsValue {
 
 /// It is not generic, which keeps the module small.
 pub(crate) type Edit<'e> = &'e mut dyn FnMut(Slot<'_, '_>) -> Result<()>;
-
-fn descend(slot: Slot<'_, '_>, steps: &[(usize, Step<'_>)], edit: Edit<'_>) -> Result<()> {
-    match steps.split_first().map(|((_, step), rest)| (step, rest)) {
-        None => edit(slot),
-        Some((Step::Key(key), rest)) => slot.with_map(|map| descend(Slot::Key(map, key), rest, edit)),
-        Some((Step::Element(index), rest)) => descend(Slot::Element(&mut slot.list()?, *index), rest, edit),
-        Some((Step::Node(node), rest)) => descend(Slot::Node(&mut slot.tree()?, *node), rest, edit),
-    }
-}
 
 fn removed() -> JsValue {
     error("the record, list element or tree node of this handle has been removed")

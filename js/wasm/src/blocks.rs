@@ -7,6 +7,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::doc::RawDoc;
 use crate::error::{Result, error, range_error};
+use crate::handle::Handle;
 use crate::pack::{Pack, Packer, With};
 
 #[wasm_bindgen]
@@ -35,7 +36,7 @@ impl RawOutline {
     }
 
     /// Reads the text again. Returns the first changed row, how many there were, and the new ones.
-    pub fn refresh(&mut self, doc: &RawDoc, address: &str, head: usize, tail: usize) -> Result<JsValue> {
+    pub fn refresh(&mut self, doc: &RawDoc, handle: &Handle, head: usize, tail: usize) -> Result<JsValue> {
         let mut read = |doc: &crdt::Doc, pointer: Option<&str>| {
             let Splice { from, removed, inserted } = self.0.refresh(doc, pointer, head, tail);
             let content = pointer
@@ -47,31 +48,31 @@ impl RawOutline {
             let rows = With(|out| out.array_of((from..).zip(&content), row));
             Packer::build(|out| out.object(&[("from", &from), ("removed", &removed), ("rows", &rows)]))
         };
-        let found = doc.inspect_text(address, |doc, pointer| Some(read(doc, Some(pointer))))?;
+        let found = doc.inspect_text(&doc.resolve(handle), |doc, pointer| Some(read(doc, Some(pointer))))?;
         Ok(found.unwrap_or_else(|| read(&doc.read(), None)))
     }
 
-    pub fn write(&self, doc: &mut RawDoc, address: &str, edit: &str) -> Result<()> {
+    pub fn write(&self, doc: &mut RawDoc, handle: &Handle, edit: &str) -> Result<()> {
         let mut result = Ok(());
-        doc.edit_text_at(address, 0, &mut |text| result = self.0.write(text, edit))?;
+        doc.edit_text(handle, 0, &mut |text| result = self.0.write(text, edit))?;
         result.map_err(refused)
     }
 
     pub fn splice(
         &self,
         doc: &mut RawDoc,
-        address: &str,
+        handle: &Handle,
         from: usize,
         to: usize,
         nodes: &str,
     ) -> Result<bool> {
         let mut result = Ok(false);
-        doc.edit_text_at(address, 0, &mut |text| result = self.0.splice(text, from, to, nodes))?;
+        doc.edit_text(handle, 0, &mut |text| result = self.0.splice(text, from, to, nodes))?;
         result.map_err(refused)
     }
 
-    pub fn initialize(&self, doc: &RawDoc, address: &str, edit: &str) -> Result<bool> {
-        let pointer = doc.pointer(address)?.ok_or_else(|| refused(BlocksError::NotInMap))?;
+    pub fn initialize(&self, doc: &RawDoc, handle: &Handle, edit: &str) -> Result<bool> {
+        let pointer = doc.pointer(handle)?.ok_or_else(|| refused(BlocksError::NotInMap))?;
         self.0.initialize(&mut *doc.settled()?, &pointer, edit).map_err(refused)
     }
 
@@ -85,11 +86,11 @@ impl RawOutline {
 
     /// The offset of a cursor, if it is in the text at this address.
     #[wasm_bindgen(js_name = offsetOf)]
-    pub fn offset_of(&self, doc: &RawDoc, address: &str, cursor: &[u8]) -> Result<Option<usize>> {
+    pub fn offset_of(&self, doc: &RawDoc, handle: &Handle, cursor: &[u8]) -> Result<Option<usize>> {
         let Ok(parsed) = Cursor::from_bytes(cursor) else { return Ok(None) };
         // If others have typed in a deleted block, the cursor stays with their text.
-        let side = if doc.is_in_deleted_block(address, cursor)? { Side::Before } else { parsed.side() };
-        Ok(doc.position(address, cursor)?.map(|index| self.0.offset_at(index, side)))
+        let side = if doc.is_in_deleted_block(handle, cursor)? { Side::Before } else { parsed.side() };
+        Ok(doc.position(handle, cursor)?.map(|index| self.0.offset_at(index, side)))
     }
 }
 
@@ -97,23 +98,22 @@ impl RawOutline {
 impl RawDoc {
     /// The cursor must be one of the text at this address.
     #[wasm_bindgen(js_name = isInDeletedBlock)]
-    pub fn is_in_deleted_block(&self, address: &str, cursor: &[u8]) -> Result<bool> {
+    pub fn is_in_deleted_block(&self, handle: &Handle, cursor: &[u8]) -> Result<bool> {
+        let at = &self.resolve(handle);
         let Ok(cursor) = Cursor::from_bytes(cursor) else { return Ok(false) };
-        Ok(self.inspect(address, |doc, pointer| Some(Outline::is_in_deleted_block(doc, pointer, &cursor)))?
+        Ok(self.inspect(at, |doc, pointer| Some(Outline::is_in_deleted_block(doc, pointer, &cursor)))?
             == Some(true))
     }
 
     #[wasm_bindgen(js_name = typeInDeletedBlock)]
     pub fn type_in_deleted_block(
         &mut self,
-        address: &str,
+        handle: &Handle,
         cursor: &[u8],
         typed: &str,
     ) -> Result<Option<usize>> {
         let (cursor, mut end) = (Cursor::from_bytes(cursor).map_err(error)?, None);
-        self.edit_text_at(address, 0, &mut |text| {
-            end = Outline::type_in_deleted_block(text, &cursor, typed)
-        })?;
+        self.edit_text(handle, 0, &mut |text| end = Outline::type_in_deleted_block(text, &cursor, typed))?;
         Ok(end)
     }
 }

@@ -4,9 +4,10 @@ use crdt::doc::{Excerpt, Scalar};
 use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Place, Target, unescape};
+use crate::address::{Place, Resolved, Target, unescape};
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, error};
+use crate::handle::Handle;
 use crate::pack::to_js;
 use crate::unpack::Unpacker;
 use crate::values::value_error;
@@ -21,8 +22,8 @@ pub struct RawExcerpt {
 #[wasm_bindgen]
 impl RawExcerpt {
     #[wasm_bindgen(constructor)]
-    pub fn new(doc: &RawDoc, address: &str) -> Result<RawExcerpt> {
-        let found = doc.inspect(address, |doc, pointer| doc.excerpt(pointer))?;
+    pub fn new(doc: &RawDoc, handle: &Handle) -> Result<RawExcerpt> {
+        let found = doc.inspect(&doc.resolve(handle), |doc, pointer| doc.excerpt(pointer))?;
         let excerpt = found.ok_or_else(|| error("the source does not exist, or is inside a tree"))?;
         // The app chooses the new ids, but must not be called during an edit. A trial finds out which it has to choose.
         let ids = try_out(&excerpt, 1)?;
@@ -35,16 +36,23 @@ impl RawExcerpt {
 
     /// Inserts a copy into the list at an address, or without an index writes it to that address. `new_ids` has one for each
     /// of [`ids`](Self::ids).
-    pub fn write(&self, doc: &mut RawDoc, address: &str, index: Option<usize>, new_ids: &[u8]) -> Result<()> {
+    pub fn write(
+        &self,
+        doc: &mut RawDoc,
+        handle: &Handle,
+        index: Option<usize>,
+        new_ids: &[u8],
+    ) -> Result<()> {
         let new_ids = Unpacker::new(new_ids).each(Unpacker::scalar)?;
         let new_id = |id: &Scalar| {
             let pair = self.ids.iter().zip(&new_ids).find(|(old, _)| *old == id);
             pair.map_or(id, |(_, new)| new).clone()
         };
-        let len = doc.list_length_at(address)?;
+        let at = &doc.resolve(handle);
+        let len = doc.length_of_list(at)?;
         check_position(index.unwrap_or(0), len)?;
         let target = if index.is_some() { Target::List } else { Target::Shown };
-        let place = Place::for_edit(&doc.read(), address, target)?;
+        let place = Place::for_edit(&doc.read(), at, target)?;
         let needs_list = index.is_some() && len == 0 && place.is_under_key();
         if needs_list {
             // A copy that is too deep must not leave a new list behind.
@@ -68,7 +76,8 @@ fn try_out(excerpt: &Excerpt, depth: usize) -> Result<Vec<Scalar>> {
         ids.push(id.clone());
         id.clone()
     };
-    RawDoc::of(Doc::new(ReplicaId::MIN)).edit(&"/trial".repeat(depth), Target::List, &mut |slot| {
+    let list = Resolved::Address("/trial".repeat(depth));
+    RawDoc::of(Doc::new(ReplicaId::MIN)).edit(&list, Target::List, &mut |slot| {
         let (map, key) = slot.key()?;
         map.create_list(key);
         map.insert_copy("/trial/0", excerpt, &mut note).map_err(value_error)

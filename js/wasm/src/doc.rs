@@ -8,10 +8,11 @@ use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use js_sys::Date;
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Edit, Place, Target, pointer_of};
+use crate::address::{Edit, Place, Resolved, Target, pointer_of};
 use crate::changes::ChangeQueue;
 use crate::convert::parse_replica;
 use crate::error::{Result, error, range_error, refused_delta};
+use crate::handle::Handle;
 use crate::memory::keep_room;
 use crate::pack::{Packer, to_js};
 use crate::undo::UndoManagers;
@@ -105,26 +106,26 @@ impl RawDoc {
         check_intact(&doc).and(result)
     }
 
-    /// Edits the container at an address.
-    pub(crate) fn edit(&mut self, address: &str, target: Target, edit: Edit<'_>) -> Result<()> {
-        let place = Place::for_edit(&self.read(), address, target)?;
+    /// Edits a container through its parent.
+    pub(crate) fn edit(&mut self, at: &Resolved, target: Target, edit: Edit<'_>) -> Result<()> {
+        let place = Place::for_edit(&self.read(), at, target)?;
         self.transact(&mut |tx| place.edit(tx, edit))
     }
 
     /// Reads through the handles of a transaction, which select a container by its type and do not copy it.
-    pub(crate) fn peek(&self, address: &str, read: Edit<'_>) -> Result<()> {
-        let Some(place) = Place::for_read(&self.read(), address)? else { return check_intact(&self.read()) };
+    pub(crate) fn peek(&self, at: &Resolved, read: Edit<'_>) -> Result<()> {
+        let Some(place) = Place::for_read(&self.read(), at)? else { return check_intact(&self.read()) };
         self.run(&mut |tx| place.edit(tx, read))
     }
 
-    /// Reads the container at an address by its JSON pointer. The result is `None` if it has been removed.
+    /// Reads a container by its JSON pointer. The result is `None` if it has been removed.
     pub(crate) fn inspect<R>(
         &self,
-        address: &str,
+        at: &Resolved,
         read: impl FnOnce(&Doc, &str) -> Option<R>,
     ) -> Result<Option<R>> {
         let doc = self.read();
-        let found = pointer_of(&doc, address)?.and_then(|pointer| read(&doc, &pointer));
+        let found = pointer_of(&doc, at)?.and_then(|pointer| read(&doc, &pointer));
         check_intact(&doc).map(|()| found)
     }
 }
@@ -213,8 +214,9 @@ impl RawDoc {
         self.changes.take(&self.doc.borrow())
     }
 
-    pub fn pointer(&self, address: &str) -> Result<Option<String>> {
-        self.inspect(address, |_, pointer| Some(pointer.to_owned()))
+    pub fn pointer(&self, handle: &Handle) -> Result<Option<String>> {
+        let at = &self.resolve(handle);
+        self.inspect(at, |_, pointer| Some(pointer.to_owned()))
     }
 
     pub fn version(&self) -> JsValue {

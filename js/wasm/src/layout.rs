@@ -6,6 +6,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::doc::RawDoc;
 use crate::error::Result;
+use crate::handle::Handle;
 use crate::pack::{Pack, Packer, tag};
 use crate::unpack::Unpacker;
 use crate::values::Expected;
@@ -115,15 +116,16 @@ impl RawDoc {
     #[wasm_bindgen(js_name = getTyped)]
     pub fn get_typed(
         &self,
-        address: &str,
+        handle: &Handle,
         expected: Expected,
         layout: &[u8],
         reader: &JsValue,
     ) -> Result<JsValue> {
+        let at = &self.resolve(handle);
         let layout = Layout::unpack(&mut Unpacker::new(layout))?;
         let mut out = Packer::default();
         let start = out.position();
-        let exists = self.inspect(address, |doc, pointer| {
+        let exists = self.inspect(at, |doc, pointer| {
             let found = expected.find(doc, pointer)?;
             Some(found.read_lazily(&mut |value| {
                 out.truncate(start);

@@ -3,10 +3,11 @@
 use crdt::doc::{FlagMut, MapMut, Scalar, SetMut, Value};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Place, Slot, Target, other_type};
+use crate::address::{Place, Resolved, Slot, Target, other_type};
 use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, type_error};
+use crate::handle::Handle;
 use crate::pack::{Packer, to_js};
 use crate::values::is_empty_collection;
 
@@ -92,13 +93,13 @@ fn forms_of(member: &JsValue) -> Result<Vec<Scalar>> {
 }
 
 impl RawDoc {
-    fn peek_entry(&self, address: &str, read: &mut dyn FnMut(&mut MapMut<'_>, &str)) -> Result<()> {
-        self.peek(address, &mut |slot| slot.key().map(|(map, key)| read(map, key)))
+    fn peek_entry(&self, at: &Resolved, read: &mut dyn FnMut(&mut MapMut<'_>, &str)) -> Result<()> {
+        self.peek(at, &mut |slot| slot.key().map(|(map, key)| read(map, key)))
     }
 
     fn edit_entry(
         &mut self,
-        address: &str,
+        at: &Resolved,
         leaf: Leaf,
         edit: &mut dyn FnMut(&mut MapMut<'_>, &str) -> Result<()>,
     ) -> Result<()> {
@@ -107,7 +108,7 @@ impl RawDoc {
             Leaf::Set | Leaf::RemoveWinsSet => Target::Set,
             _ => Target::Leaf,
         };
-        let place = Place::for_edit(&self.read(), address, target)?;
+        let place = Place::for_edit(&self.read(), at, target)?;
         self.transact(&mut |tx| {
             place.edit(tx, &mut |slot| {
                 let (map, key) = slot.key()?;
@@ -121,9 +122,10 @@ impl RawDoc {
 impl RawDoc {
     /// The content of the container of this type; undefined if there is none.
     #[wasm_bindgen(js_name = readLeaf)]
-    pub fn read_leaf(&self, address: &str, leaf: Leaf) -> Result<JsValue> {
+    pub fn read_leaf(&self, handle: &Handle, leaf: Leaf) -> Result<JsValue> {
+        let at = &self.resolve(handle);
         let mut content = JsValue::UNDEFINED;
-        self.peek_entry(address, &mut |map, key| {
+        self.peek_entry(at, &mut |map, key| {
             content = match leaf {
                 Leaf::Plain | Leaf::MultiValue => JsValue::UNDEFINED,
                 Leaf::Counter => to_js(&map.counter(key).get()),
@@ -138,14 +140,15 @@ impl RawDoc {
 
     /// Adds to a counter, set or log, or sets any other leaf.
     #[wasm_bindgen(js_name = editLeaf)]
-    pub fn edit_leaf(&mut self, address: &str, leaf: Leaf, value: &JsValue) -> Result<()> {
+    pub fn edit_leaf(&mut self, handle: &Handle, leaf: Leaf, value: &JsValue) -> Result<()> {
+        let at = &self.resolve(handle);
         let mut value = scalar_from_js(value)?;
         if leaf != Leaf::Plain {
             return self
-                .edit_entry(address, leaf, &mut |map, key| leaf.write(map, key, std::mem::take(&mut value)));
+                .edit_entry(at, leaf, &mut |map, key| leaf.write(map, key, std::mem::take(&mut value)));
         }
         // Only a plain value can also be an element of a list.
-        self.edit(address, Target::Shown, &mut |slot| {
+        self.edit(at, Target::Shown, &mut |slot| {
             let value = std::mem::take(&mut value);
             if let Slot::Element(list, index) = slot {
                 list.put(index, value);
@@ -156,33 +159,37 @@ impl RawDoc {
     }
 
     #[wasm_bindgen(js_name = resetCounter)]
-    pub fn reset_counter(&mut self, address: &str) -> Result<()> {
-        self.edit_entry(address, Leaf::Counter, &mut |map, key| {
+    pub fn reset_counter(&mut self, handle: &Handle) -> Result<()> {
+        let at = &self.resolve(handle);
+        self.edit_entry(at, Leaf::Counter, &mut |map, key| {
             map.counter(key).reset();
             Ok(())
         })
     }
 
     #[wasm_bindgen(js_name = setSize)]
-    pub fn set_size(&self, address: &str, leaf: Leaf) -> Result<usize> {
+    pub fn set_size(&self, handle: &Handle, leaf: Leaf) -> Result<usize> {
+        let at = &self.resolve(handle);
         let mut size = 0;
-        self.peek_entry(address, &mut |map, key| size = leaf.set(map, key).len())?;
+        self.peek_entry(at, &mut |map, key| size = leaf.set(map, key).len())?;
         Ok(size)
     }
 
     #[wasm_bindgen(js_name = setHas)]
-    pub fn set_has(&self, address: &str, leaf: Leaf, member: &JsValue) -> Result<bool> {
+    pub fn set_has(&self, handle: &Handle, leaf: Leaf, member: &JsValue) -> Result<bool> {
+        let at = &self.resolve(handle);
         let (forms, mut has) = (forms_of(member)?, false);
-        self.peek_entry(address, &mut |map, key| {
+        self.peek_entry(at, &mut |map, key| {
             has = forms.iter().any(|form| leaf.set(map, key).contains(form.clone()));
         })?;
         Ok(has)
     }
 
     #[wasm_bindgen(js_name = setDelete)]
-    pub fn set_delete(&mut self, address: &str, leaf: Leaf, member: &JsValue) -> Result<()> {
+    pub fn set_delete(&mut self, handle: &Handle, leaf: Leaf, member: &JsValue) -> Result<()> {
+        let at = &self.resolve(handle);
         let forms = forms_of(member)?;
-        self.edit_entry(address, leaf, &mut |map, key| {
+        self.edit_entry(at, leaf, &mut |map, key| {
             let mut set = leaf.set(map, key);
             for form in &forms {
                 // A remove-wins set keeps a tombstone for each removal, so an absent float is left alone.

@@ -3,12 +3,13 @@
 use crdt::doc::{ContainerId, MoveError};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{self, Place, Target, other_type};
+use crate::address::{self, Place, Resolved, Target, other_type};
 use crate::anchor;
 use crate::collections::Nested;
 use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, error, range_error, type_error};
+use crate::handle::Handle;
 
 pub(crate) fn refused(cause: MoveError) -> JsValue {
     match cause {
@@ -20,8 +21,8 @@ pub(crate) fn refused(cause: MoveError) -> JsValue {
 
 impl RawDoc {
     /// The id of the container that is to move.
-    fn movable(&self, address: &str, kind: Nested) -> Result<ContainerId> {
-        let pointer = self.pointer(address)?.ok_or_else(|| refused(MoveError::NotFound))?;
+    fn movable(&self, handle: &Handle, kind: Nested) -> Result<ContainerId> {
+        let pointer = self.pointer(handle)?.ok_or_else(|| refused(MoveError::NotFound))?;
         let doc = self.read();
         let found = doc.at_pointer(&pointer);
         let Some(id) = doc.container_id(&pointer) else {
@@ -36,7 +37,7 @@ impl RawDoc {
     }
 
     /// The container that goes to the trash if another moves to its key. One around the source is only unwrapped.
-    fn displaced(&self, source: &ContainerId, map: &str, key: &str) -> Option<ContainerId> {
+    fn displaced(&self, source: &ContainerId, map: &Resolved, key: &str) -> Option<ContainerId> {
         let doc = Some(self.read()).filter(|doc| doc.is_declared())?;
         let map = address::pointer_of(&doc, map).ok()??;
         let pointer = format!("{map}/{}", key.replace('~', "~0").replace('/', "~1"));
@@ -59,9 +60,10 @@ impl RawDoc {
 
     /// Fails if the map or list at the address cannot be edited.
     #[wasm_bindgen(js_name = enableMoves)]
-    pub fn enable_moves(&mut self, address: &str, kind: Nested) -> Result<()> {
+    pub fn enable_moves(&mut self, handle: &Handle, kind: Nested) -> Result<()> {
+        let at = &self.resolve(handle);
         let target = if matches!(kind, Nested::List) { Target::List } else { Target::Map };
-        Place::for_edit(&self.read(), address, target)?;
+        Place::for_edit(&self.read(), at, target)?;
         self.transact(&mut |tx| {
             tx.enable_moves();
             Ok(())
@@ -70,7 +72,8 @@ impl RawDoc {
 
     /// Returns the new address of the container.
     #[wasm_bindgen(js_name = moveToKey)]
-    pub fn move_to_key(&mut self, source: &str, kind: Nested, map: &str, key: &str) -> Result<String> {
+    pub fn move_to_key(&mut self, source: &Handle, kind: Nested, map: &Handle, key: &str) -> Result<String> {
+        let map = &self.resolve(map);
         let id = self.movable(source, kind)?;
         let displaced = self.displaced(&id, map, key);
         self.edit(map, Target::Map, &mut |slot| {
@@ -90,8 +93,15 @@ impl RawDoc {
 
     /// Returns the new address of the container.
     #[wasm_bindgen(js_name = moveToIndex)]
-    pub fn move_to_index(&mut self, source: &str, kind: Nested, list: &str, index: usize) -> Result<String> {
-        check_position(index, self.list_length_at(list)?)?;
+    pub fn move_to_index(
+        &mut self,
+        source: &Handle,
+        kind: Nested,
+        list: &Handle,
+        index: usize,
+    ) -> Result<String> {
+        let list = &self.resolve(list);
+        check_position(index, self.length_of_list(list)?)?;
         let id = self.movable(source, kind)?;
         self.edit(list, Target::List, &mut |slot| slot.list()?.move_here(index, &id).map_err(refused))?;
         self.address_of(&id)
@@ -101,7 +111,7 @@ impl RawDoc {
     #[wasm_bindgen(js_name = findRecord)]
     pub fn find_record(&self, field: &str, id: &JsValue) -> Result<Option<String>> {
         let id = scalar_from_js(id)?;
-        self.inspect("", |doc, _| Some(address::of_pointer(doc, &doc.find_record(field, id)?)))
+        self.inspect(&Resolved::ROOT, |doc, _| Some(address::of_pointer(doc, &doc.find_record(field, id)?)))
     }
 
     #[wasm_bindgen(js_name = addressAt)]
@@ -110,11 +120,11 @@ impl RawDoc {
     }
 
     /// Lets an address that ends with a key follow the container that is there now.
-    pub fn anchored(&self, address: &str) -> Result<String> {
-        let mut anchored = address.to_owned();
-        let last = address.rsplit_once('/').map_or("", |(_, last)| last);
+    pub fn anchored(&self, handle: &Handle) -> Result<String> {
+        let mut anchored = handle.address();
+        let last = anchored.rsplit_once('/').map_or("", |(_, last)| last);
         if anchor::split(last).1.is_none()
-            && let Some(pointer) = self.pointer(address)?
+            && let Some(pointer) = self.pointer(handle)?
         {
             anchor::push(&mut anchored, &self.read(), &pointer);
         }
@@ -122,7 +132,7 @@ impl RawDoc {
     }
 
     #[wasm_bindgen(js_name = isAdrift)]
-    pub fn is_adrift(&self, address: &str) -> bool {
-        anchor::is_adrift(&self.read(), address)
+    pub fn is_adrift(&self, handle: &Handle) -> bool {
+        anchor::is_adrift(&self.read(), &handle.address())
     }
 }

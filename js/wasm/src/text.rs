@@ -6,6 +6,7 @@ use crdt::{Doc, ReplicaId};
 use js_sys::{Array, Object};
 use wasm_bindgen::prelude::*;
 
+use crate::address::Resolved;
 use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, type_error};
@@ -47,10 +48,10 @@ impl RawDoc {
     /// Reads a text by its JSON pointer. A plain string in its place is read as the text that an edit would make of it.
     pub(crate) fn inspect_text<R>(
         &self,
-        address: &str,
+        at: &Resolved,
         read: impl FnOnce(&Doc, &str) -> Option<R>,
     ) -> Result<Option<R>> {
-        self.inspect(address, |doc, pointer| match plain_string(doc, pointer) {
+        self.inspect(at, |doc, pointer| match plain_string(doc, pointer) {
             Some(string) => read(&text_of(string), ONLY_TEXT),
             None => read(doc, pointer),
         })
@@ -58,59 +59,69 @@ impl RawDoc {
 
     /// Like [`inspect_text`](Self::inspect_text), for cursors. They need the ids that the characters of a plain string
     /// will have, so it is converted in a copy of the document.
-    fn inspect_ids<R>(&self, address: &str, read: impl FnOnce(&Doc, &str) -> Option<R>) -> Result<Option<R>> {
-        let is_plain = self.inspect(address, |doc, pointer| plain_string(doc, pointer).map(drop))?.is_some();
-        let copy = is_plain.then(|| RawDoc::of(self.read().fork(SCRATCH_AUTHOR)));
-        copy.iter().try_for_each(|copy| copy.peek(address, &mut |slot| slot.text().map(drop)))?;
-        copy.as_ref().unwrap_or(self).inspect(address, read)
+    fn inspect_ids<R>(
+        &self,
+        handle: &Handle,
+        read: impl FnOnce(&Doc, &str) -> Option<R>,
+    ) -> Result<Option<R>> {
+        let at = &self.resolve(handle);
+        let is_plain = self.inspect(at, |doc, pointer| plain_string(doc, pointer).map(drop))?.is_some();
+        if !is_plain {
+            return self.inspect(at, read);
+        }
+        let copy = RawDoc::of(self.read().fork(SCRATCH_AUTHOR));
+        copy.peek(&copy.resolve(handle), &mut |slot| slot.text().map(drop))?;
+        copy.inspect(&copy.resolve(handle), read)
+    }
+
+    pub(crate) fn length_of_text(&self, at: &Resolved) -> Result<usize> {
+        // An empty text may stand for a plain string.
+        if let Resolved::Node(text) = at
+            && text.length() > 0
+        {
+            return Ok(text.length());
+        }
+        Ok(self.inspect_text(at, |doc, pointer| doc.text(pointer).map(Text::len_utf16))?.unwrap_or(0))
     }
 }
 
 #[wasm_bindgen]
 impl RawDoc {
     #[wasm_bindgen(js_name = textLength)]
-    pub fn text_length(&self, address: &str) -> Result<usize> {
-        Ok(self.inspect_text(address, |doc, pointer| doc.text(pointer).map(Text::len_utf16))?.unwrap_or(0))
+    pub fn text_length(&self, handle: &Handle) -> Result<usize> {
+        self.length_of_text(&self.resolve(handle))
     }
 
     #[wasm_bindgen(js_name = textString)]
-    pub fn text_string(&self, address: &str) -> Result<String> {
-        Ok(self
-            .inspect_text(address, |doc, pointer| doc.text(pointer).map(Text::to_string))?
-            .unwrap_or_default())
+    pub fn text_string(&self, handle: &Handle) -> Result<String> {
+        let at = &self.resolve(handle);
+        Ok(self.inspect_text(at, |doc, pointer| doc.text(pointer).map(Text::to_string))?.unwrap_or_default())
     }
 
     #[wasm_bindgen(js_name = textSlice)]
-    pub fn text_slice(&self, address: &str, from: usize, to: usize) -> Result<String> {
-        check_position(to, self.text_length(address)?)?;
+    pub fn text_slice(&self, handle: &Handle, from: usize, to: usize) -> Result<String> {
+        let at = &self.resolve(handle);
+        check_position(to, self.length_of_text(at)?)?;
         Ok(self
-            .inspect_text(address, |doc, pointer| Some(doc.text(pointer)?.slice_utf16(from..to)))?
+            .inspect_text(at, |doc, pointer| Some(doc.text(pointer)?.slice_utf16(from..to)))?
             .unwrap_or_default())
     }
 
     #[wasm_bindgen(js_name = textReplace)]
-    pub fn text_replace(
-        &mut self,
-        node: f64,
-        address: &JsValue,
-        from: usize,
-        to: usize,
-        inserted: &str,
-    ) -> Result<f64> {
-        self.edit_text(Handle::new(node, address), to, &mut |text| text.replace_utf16(from..to, inserted))
+    pub fn text_replace(&mut self, handle: &Handle, from: usize, to: usize, inserted: &str) -> Result<()> {
+        self.edit_text(handle, to, &mut |text| text.replace_utf16(from..to, inserted))
     }
 
     /// Inserts text that has exactly these attributes. `expands` maps their keys to their rules.
     #[wasm_bindgen(js_name = textInsertWith)]
     pub fn text_insert_with(
         &mut self,
-        node: f64,
-        address: &JsValue,
+        handle: &Handle,
         index: usize,
         inserted: &str,
         attributes: &[u8],
         expands: &[u8],
-    ) -> Result<f64> {
+    ) -> Result<()> {
         let marks = Unpacker::new(attributes).fields()?;
         let mut rules: Vec<(&str, Expand)> = Vec::new();
         for (key, rule) in Unpacker::new(expands).fields()? {
@@ -118,42 +129,41 @@ impl RawDoc {
         }
         let expand =
             |key: &str| rules.iter().find(|(name, _)| *name == key).map_or(Expand::After, |(_, rule)| *rule);
-        self.edit_text(Handle::new(node, address), index, &mut |text| {
+        self.edit_text(handle, index, &mut |text| {
             let marks = marks.iter().map(|(key, value)| (*key, value.clone()));
             text.insert_with_utf16(index, inserted, marks, expand);
         })
     }
 
     #[wasm_bindgen(js_name = textSet)]
-    pub fn text_set(&mut self, node: f64, address: &JsValue, content: &str) -> Result<f64> {
-        self.edit_text(Handle::new(node, address), 0, &mut |text| text.set(content))
+    pub fn text_set(&mut self, handle: &Handle, content: &str) -> Result<()> {
+        self.edit_text(handle, 0, &mut |text| text.set(content))
     }
 
     /// Removes the mark if the value is undefined.
     #[wasm_bindgen(js_name = textMark)]
-    #[allow(clippy::too_many_arguments, reason = "separate arguments cross the boundary fastest")]
     pub fn text_mark(
         &mut self,
-        node: f64,
-        address: &JsValue,
+        handle: &Handle,
         from: usize,
         to: usize,
         key: &str,
         value: &JsValue,
         expand: &str,
-    ) -> Result<f64> {
+    ) -> Result<()> {
         let value = if value.is_undefined() { None } else { Some(scalar_from_js(value)?) };
         let expand = parse_expand(expand)?;
-        self.edit_text(Handle::new(node, address), to, &mut |text| match &value {
+        self.edit_text(handle, to, &mut |text| match &value {
             Some(value) => text.mark_utf16(from..to, key, value.clone(), expand),
             None => text.unmark_utf16(from..to, key, expand),
         })
     }
 
     #[wasm_bindgen(js_name = textSpans)]
-    pub fn text_spans(&self, address: &str, from: usize, to: usize) -> Result<JsValue> {
-        check_position(to, self.text_length(address)?)?;
-        let spans = self.inspect_text(address, |doc, pointer| {
+    pub fn text_spans(&self, handle: &Handle, from: usize, to: usize) -> Result<JsValue> {
+        let at = &self.resolve(handle);
+        check_position(to, self.length_of_text(at)?)?;
+        let spans = self.inspect_text(at, |doc, pointer| {
             let spans = doc.spans_in_utf16(pointer, from..to)?;
             Some(Packer::build(|out| {
                 out.array_of(spans, |span, out| {
@@ -166,18 +176,19 @@ impl RawDoc {
 
     /// The attributes that text typed at this position would get.
     #[wasm_bindgen(js_name = textAttributesForInsert)]
-    pub fn text_attributes_for_insert(&self, address: &str, index: usize) -> Result<JsValue> {
-        check_position(index, self.text_length(address)?)?;
-        let found = self.inspect(address, |doc, pointer| {
+    pub fn text_attributes_for_insert(&self, handle: &Handle, index: usize) -> Result<JsValue> {
+        let at = &self.resolve(handle);
+        check_position(index, self.length_of_text(at)?)?;
+        let found = self.inspect(at, |doc, pointer| {
             doc.attributes_for_insert_utf16(pointer, index).map(|attributes| to_js(&attributes))
         })?;
         Ok(found.unwrap_or_else(|| Object::new().into()))
     }
 
     /// A cursor in a text or list; `None` if that has never been written.
-    pub fn cursor(&self, address: &str, index: usize, sticks_to_previous: bool) -> Result<Option<Vec<u8>>> {
+    pub fn cursor(&self, handle: &Handle, index: usize, sticks_to_previous: bool) -> Result<Option<Vec<u8>>> {
         let side = if sticks_to_previous { Side::After } else { Side::Before };
-        self.inspect_ids(address, |doc, pointer| {
+        self.inspect_ids(handle, |doc, pointer| {
             // The package has its own cursor for an unwritten text, which the editors of all releases can place.
             if doc.text(pointer).is_none() && doc.at_pointer(pointer).list_len().is_none() {
                 return None;
@@ -187,9 +198,9 @@ impl RawDoc {
     }
 
     /// The index of a cursor, if it is in the text or list at this address.
-    pub fn position(&self, address: &str, cursor: &[u8]) -> Result<Option<usize>> {
+    pub fn position(&self, handle: &Handle, cursor: &[u8]) -> Result<Option<usize>> {
         let Ok(cursor) = Cursor::from_bytes(cursor) else { return Ok(None) };
-        self.inspect_ids(address, |doc, pointer| {
+        self.inspect_ids(handle, |doc, pointer| {
             doc.position_utf16(&cursor).filter(|(found, _)| found == pointer).map(|(_, index)| index)
         })
     }

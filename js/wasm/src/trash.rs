@@ -7,6 +7,7 @@ use crate::address::{Place, Target};
 use crate::anchor;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position};
+use crate::handle::Handle;
 use crate::moves::refused;
 use crate::pack::Packer;
 use crate::values::unpack_shape;
@@ -35,8 +36,9 @@ impl RawDoc {
     }
 
     /// Fails if the container at the address cannot be edited.
-    pub fn declare(&mut self, address: &str) -> Result<()> {
-        Place::for_edit(&self.read(), address, Target::Shown)?;
+    pub fn declare(&mut self, handle: &Handle) -> Result<()> {
+        let at = &self.resolve(handle);
+        Place::for_edit(&self.read(), at, Target::Shown)?;
         self.transact(&mut |tx| {
             tx.declare();
             Ok(())
@@ -45,16 +47,18 @@ impl RawDoc {
 
     /// Deletes the entry or element at an address. The shape says whether it goes to the trash.
     #[wasm_bindgen(js_name = deleteValue)]
-    pub fn delete_value(&mut self, address: &str, rules: &[u8]) -> Result<()> {
+    pub fn delete_value(&mut self, handle: &Handle, rules: &[u8]) -> Result<()> {
+        let at = &self.resolve(handle);
         let shape = unpack_shape(rules)?.unwrap_or_default();
-        let (map, path) = Place::for_edit(&self.read(), address, Target::Shown)?.in_enclosing_map();
+        let (map, path) = Place::for_edit(&self.read(), at, Target::Shown)?.in_enclosing_map();
         self.write(&map, &|map| map.delete_value_with(&path, &shape).map(drop))
     }
 
     /// Brings back the records whose ids are in the value that has just been created at an address.
-    pub fn adopt(&mut self, address: &str, rules: &[u8]) -> Result<()> {
+    pub fn adopt(&mut self, handle: &Handle, rules: &[u8]) -> Result<()> {
+        let at = &self.resolve(handle);
         let shape = unpack_shape(rules)?.unwrap_or_default();
-        let (map, path) = Place::for_edit(&self.read(), address, Target::Shown)?.in_enclosing_map();
+        let (map, path) = Place::for_edit(&self.read(), at, Target::Shown)?.in_enclosing_map();
         self.write(&map, &|map| map.adopt(&path, &shape))
     }
 
@@ -70,8 +74,9 @@ impl RawDoc {
     }
 
     #[wasm_bindgen(js_name = restoreToIndex)]
-    pub fn restore_to_index(&mut self, id: &str, list: &str, index: usize) -> Result<()> {
-        check_position(index, self.list_length_at(list)?)?;
+    pub fn restore_to_index(&mut self, id: &str, list: &Handle, index: usize) -> Result<()> {
+        let list = &self.resolve(list);
+        check_position(index, self.length_of_list(list)?)?;
         let id = parse_id(id)?;
         if self.read().locate(&id).is_some() {
             return Err(refused(MoveError::NotFound));

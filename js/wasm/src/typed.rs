@@ -168,30 +168,22 @@ fn create_nodes(tree: &mut TreeMut<'_>, rows: &[(usize, Typed<'_>)]) -> Result<(
 impl RawDoc {
     /// Replaces the value under a key.
     #[wasm_bindgen(js_name = putTyped)]
-    pub fn put_typed(&mut self, node: f64, address: &JsValue, key: &str, value: &[u8]) -> Result<f64> {
+    pub fn put_typed(&mut self, handle: &Handle, key: &str, value: &[u8]) -> Result<()> {
         let value = Typed::unpack(&mut Unpacker::new(value))?;
-        self.edit_map(Handle::new(node, address), 1 + value.height(), &mut |map| value.replace(map, key))
+        self.edit_map(handle, 1 + value.height(), &mut |map| value.replace(map, key))
     }
 
     /// Writes the data of a new tree node.
     #[wasm_bindgen(js_name = fillTyped)]
-    pub fn fill_typed(&mut self, node: f64, address: &JsValue, data: &[u8]) -> Result<f64> {
+    pub fn fill_typed(&mut self, handle: &Handle, data: &[u8]) -> Result<()> {
         let data = Typed::unpack(&mut Unpacker::new(data))?;
-        self.edit_map(Handle::new(node, address), data.height(), &mut |map| data.fill_map(map))
+        self.edit_map(handle, data.height(), &mut |map| data.fill_map(map))
     }
 
     #[wasm_bindgen(js_name = insertTyped)]
-    pub fn insert_typed(
-        &mut self,
-        node: f64,
-        address: &JsValue,
-        index: usize,
-        elements: &[u8],
-    ) -> Result<f64> {
+    pub fn insert_typed(&mut self, handle: &Handle, index: usize, elements: &[u8]) -> Result<()> {
         let elements = Unpacker::new(elements).each(Typed::unpack)?;
         let height = 1 + elements.iter().map(Typed::height).max().unwrap_or(0);
-        self.edit_list(Handle::new(node, address), index, height, &mut |list| {
-            insert_elements(list, index, &elements)
-        })
+        self.edit_list(handle, index, height, &mut |list| insert_elements(list, index, &elements))
     }
 }

@@ -4,7 +4,7 @@ use crdt::doc::{MapMut, Ref, Scalar, Shape, Value, ValueError, ValueErrorKind};
 use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Place, Slot, Target, other_type, unescape};
+use crate::address::{Place, Resolved, Slot, Target, other_type, unescape};
 use crate::changes::pack_conflicts;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, range_error, type_error};
@@ -108,7 +108,7 @@ type Write<'w> = &'w dyn Fn(&mut MapMut<'_>) -> std::result::Result<(), ValueErr
 
 /// Each write starts at the nearest map, because the pointer from the root would take a key `-` for the end of a list.
 impl RawDoc {
-    pub(crate) fn write(&mut self, map: &Place<'_>, write: Write<'_>) -> Result<()> {
+    pub(crate) fn write(&mut self, map: &Place, write: Write<'_>) -> Result<()> {
         self.transact(&mut |tx| {
             map.edit(tx, &mut |slot| slot.with_map(|map| write(map).map_err(value_error)))
         })
@@ -117,12 +117,12 @@ impl RawDoc {
     /// Inserts into a list, by default at its end. If one value is refused, none is inserted.
     pub(crate) fn insert_values(
         &mut self,
-        address: &str,
+        at: &Resolved,
         index: Option<usize>,
         values: &[Value],
         shape: Option<Shape>,
     ) -> Result<()> {
-        let place = Place::for_edit(&self.read(), address, Target::List)?;
+        let place = Place::for_edit(&self.read(), at, Target::List)?;
         let is_taken = {
             let doc = self.read();
             let found = doc.at_pointer(place.pointer());
@@ -141,7 +141,7 @@ impl RawDoc {
             let trial = &mut |slot: Slot<'_, '_>| {
                 slot.with_map(|map| map.put_value_with(&path, value, &shape).map_err(value_error))
             };
-            RawDoc::of(Doc::new(ReplicaId::MIN)).edit("", Target::Map, trial)?;
+            RawDoc::of(Doc::new(ReplicaId::MIN)).edit(&Resolved::ROOT, Target::Map, trial)?;
         }
         let (map, list) = place.in_enclosing_map();
         self.write(&map, &|map| {
@@ -159,42 +159,37 @@ impl RawDoc {
 #[wasm_bindgen]
 impl RawDoc {
     /// The value at an address, if it has the expected type.
-    pub fn get(&self, address: &str, expected: Expected) -> Result<JsValue> {
-        let value = self.inspect(address, |doc, pointer| expected.find(doc, pointer)?.value())?;
+    pub fn get(&self, handle: &Handle, expected: Expected) -> Result<JsValue> {
+        let at = &self.resolve(handle);
+        let value = self.inspect(at, |doc, pointer| expected.find(doc, pointer)?.value())?;
         Ok(to_js(&value))
     }
 
-    pub fn exists(&self, address: &str) -> Result<bool> {
-        Ok(self.inspect(address, |doc, pointer| Some(doc.at_pointer(pointer).exists()))? == Some(true))
+    pub fn exists(&self, handle: &Handle) -> Result<bool> {
+        let at = &self.resolve(handle);
+        Ok(self.inspect(at, |doc, pointer| Some(doc.at_pointer(pointer).exists()))? == Some(true))
     }
 
     /// Replaces the value under a key, which is given as a JSON pointer.
     #[wasm_bindgen(js_name = mapPutValue)]
-    pub fn map_put_value(
-        &mut self,
-        node: f64,
-        address: &JsValue,
-        key: &str,
-        value: &[u8],
-        rules: &[u8],
-    ) -> Result<f64> {
+    pub fn map_put_value(&mut self, handle: &Handle, key: &str, value: &[u8], rules: &[u8]) -> Result<()> {
         let (value, shape) = unpack_with_shape(value, rules)?;
-        self.edit_map(Handle::new(node, address), 1, &mut |map| {
-            map.put_value_with(key, &value, &shape).map_err(value_error)
-        })
+        self.edit_map(handle, 1, &mut |map| map.put_value_with(key, &value, &shape).map_err(value_error))
     }
 
     #[wasm_bindgen(js_name = listPut)]
-    pub fn list_put(&mut self, address: &str, index: usize, value: &[u8], rules: &[u8]) -> Result<()> {
-        check_index(index, self.list_length_at(address)?)?;
+    pub fn list_put(&mut self, handle: &Handle, index: usize, value: &[u8], rules: &[u8]) -> Result<()> {
+        let at = &self.resolve(handle);
+        check_index(index, self.length_of_list(at)?)?;
         let (value, shape) = unpack_with_shape(value, rules)?;
-        let (map, list) = Place::for_edit(&self.read(), address, Target::List)?.in_enclosing_map();
+        let (map, list) = Place::for_edit(&self.read(), at, Target::List)?.in_enclosing_map();
         self.write(&map, &|map| map.put_value_with(&format!("{list}/{index}"), &value, &shape))
     }
 
-    pub fn reconcile(&mut self, address: &str, value: &[u8], rules: &[u8]) -> Result<()> {
+    pub fn reconcile(&mut self, handle: &Handle, value: &[u8], rules: &[u8]) -> Result<()> {
+        let at = &self.resolve(handle);
         let (value, shape) = unpack_with_shape(value, rules)?;
-        let place = Place::for_edit(&self.read(), address, Target::Shown)?;
+        let place = Place::for_edit(&self.read(), at, Target::Shown)?;
         // A map under a key is written through that key, so that it replaces another type and stays if it is empty.
         let is_own_map = matches!(value, Value::Map(_)) && !place.is_under_key();
         let (map, path) = if is_own_map { (place, String::new()) } else { place.in_enclosing_map() };

@@ -12,6 +12,11 @@ impl Doc {
     pub fn shown_node(&self, number: NodeNumber) -> Option<ShownNode> {
         self.state().nodes().shown_node(number)
     }
+
+    /// The JSON pointer of such a container.
+    pub fn pointer_of_shown(&self, node: ShownNode) -> Option<String> {
+        self.state().shown_pointer(node.index())
+    }
 }
 
 /// Each of these returns `None` for a node of another type.

@@ -53,6 +53,10 @@ impl ShownNode {
         self.length
     }
 
+    pub(crate) fn index(self) -> NodeIdx {
+        self.node
+    }
+
     pub(crate) fn of_type(self, ty: ContainerType) -> Option<NodeIdx> {
         (self.ty == ty).then_some(self.node)
     }
