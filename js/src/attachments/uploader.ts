@@ -194,14 +194,30 @@ export class Uploader {
 
   async #check(file: LocalFile): Promise<void> {
     const status = await this.#sendUnlessGone(file, 'HEAD')
+    const wouldBeUnsent = status === 404 && file.state === 'sent'
+    const isGone = status === 410 || (wouldBeUnsent && (await this.#isOfDeletedDocument(file)))
     if (this.#data.files.get(file) !== file) return
-    if (status === 410) await this.#data.files.remove(file)
+    if (isGone) await this.#data.files.remove(file)
     else if (status === 404)
       await (file.state === 'sent' ? this.#data.files.put(file, 'upload') : this.#upload(file))
     else if (
       file.state === 'sent' ? await this.#isWatchOver(file) : file.since < (this.#data.account.movedAt ?? 0)
     )
       await this.#markDone(file, 'stored')
+  }
+
+  /**
+   * A HEAD follows a reused name to the next document, which lacks the file. An upload stays with the file's own document.
+   * As an unsent change, the file would keep that document on this device for good.
+   */
+  async #isOfDeletedDocument(file: LocalFile): Promise<boolean> {
+    try {
+      await this.#put(file, '*')
+      return false
+    } catch (error) {
+      // A daemon checks rights and quotas before it looks at the document, so another refusal may hide the deletion.
+      return (error instanceof Refusal && error.status === 410) || this.#data.states.get(file.name).isDeleted
+    }
   }
 
   /** Whether a file that the daemon has just confirmed needs no further look. */
@@ -218,25 +234,27 @@ export class Uploader {
     if (marked?.state === state) this.#done.add(marked)
   }
 
+  /** Sends a range of a file, or none with `*`. Returns how many of its bytes the daemon has. */
+  async #put(file: LocalFile, range: string, body?: Uint8Array): Promise<number> {
+    const headers = { 'content-type': file.type, 'content-range': `bytes ${range}/${String(file.size)}` }
+    const answer = await this.#send(file, { method: 'PUT', headers, body: (body ?? null) as BodyInit | null })
+    const { stored } = JSON.parse(answer) as { stored: unknown }
+    if (typeof stored !== 'number') throw new Error('the answer to an upload is not that of a sync daemon')
+    return stored
+  }
+
   async #upload(file: LocalFile): Promise<void> {
     const { files } = this.#data
-    const put = async (range: string, body?: Uint8Array) => {
-      const headers = { 'content-type': file.type, 'content-range': `bytes ${range}/${String(file.size)}` }
-      const { stored } = JSON.parse(
-        await this.#send(file, { method: 'PUT', headers, body: (body ?? null) as BodyInit | null }),
-      ) as { stored: unknown }
-      if (typeof stored !== 'number') throw new Error('the answer to an upload is not that of a sync daemon')
-      return stored
-    }
     // An earlier refusal stays in the status until a piece is accepted.
     let error = this.#progressOf(file)?.error
     // The daemon says where to go on, so an upload resumes in any tab and after any interruption.
-    for (let sent = await put('*'); sent < file.size && files.get(file) === file;) {
+    for (let sent = await this.#put(file, '*'); sent < file.size && files.get(file) === file;) {
       if (isPending(file)) this.#report(file, { sent, error })
       const index = Math.floor(sent / PIECE_BYTES)
       const piece = await files.piece(file, index)
       if (!piece?.length) throw new SyncError(DAMAGED)
-      sent = await put(
+      sent = await this.#put(
+        file,
         `${String(index * PIECE_BYTES)}-${String(index * PIECE_BYTES + piece.length - 1)}`,
         piece,
       )
