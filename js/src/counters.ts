@@ -42,6 +42,14 @@ export abstract class ReplicatedCounter {
     return counter
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'ReplicatedCounter'
+  }
+
   /** The id under which this replica writes. */
   get id(): string {
     return this.raw.author()

@@ -26,6 +26,14 @@ export class Trash {
     this.engine = engine
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'Trash'
+  }
+
   /** The records, latest first. */
   list(): Trashed[] {
     return this.engine.raw.trash() as Trashed[]

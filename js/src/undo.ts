@@ -46,6 +46,14 @@ export class UndoManager {
     )
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'UndoManager'
+  }
+
   get canUndo(): boolean {
     return this.steps > 0
   }

@@ -116,6 +116,14 @@ export class Workspace<Row = unknown> {
     return workspace
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'Workspace'
+  }
+
   /** It counts the unsent changes of all of this user's local documents, and stays the same object until something in it changes. */
   get status(): Status {
     return this.#status.status

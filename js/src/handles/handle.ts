@@ -78,6 +78,14 @@ export abstract class Handle<Content> {
     return this.address.includes('~:') && this.engine.raw.hasMoves()
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'Handle'
+  }
+
   /** A copy of the content as plain data. */
   abstract toJSON(): Content
 

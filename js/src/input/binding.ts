@@ -46,6 +46,14 @@ export class InputBinding {
     else this.#subscribe()
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'InputBinding'
+  }
+
   /** Reverts the last edit that was made in this element, and leaves those of others. Returns whether there was one. */
   undo(): boolean {
     return this.#step('undo')

@@ -77,6 +77,14 @@ export class Schema<Content = unknown, Init = unknown, Typed = unknown, Is exten
   }
 
   /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'Schema'
+  }
+
+  /**
    * Opens the outermost field. Its depth is checked here, so that no write fails halfway.
    * @internal
    */

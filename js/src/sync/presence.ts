@@ -59,6 +59,14 @@ export class TabPresence implements Presence {
     this.#onUpdate = onUpdate
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'Presence'
+  }
+
   /** This tab's state as JSON. A tab without any field is not present. */
   get json(): string | undefined {
     return this.#json === '{}' ? undefined : this.#json

@@ -93,6 +93,14 @@ export class Query<Row> {
     this.#limit = limit === Infinity ? limit : checkIndex(limit, 'limit')
   }
 
+  /**
+   * Vue puts no proxy around an object that has a tag. Private members would be out of a proxy's reach.
+   * @internal
+   */
+  get [Symbol.toStringTag](): string {
+    return 'Query'
+  }
+
   /** The present result. It stays the same object until something in it changes. */
   get(): QueryResult<Row> {
     if (this.#result === undefined || this.#revision !== this.#table.revision) this.#update(undefined)
