@@ -68,9 +68,14 @@ export function isBytes(value: unknown): value is Uint8Array {
   return ArrayBuffer.isView(value) && (value as Partial<Uint8Array>)[Symbol.toStringTag] === 'Uint8Array'
 }
 
+/** Unlike `instanceof`, this accepts the objects of another frame, and those of Node in a test that has the globals of a DOM. */
+export function isBuiltIn(value: unknown, className: string): boolean {
+  return Object.prototype.toString.call(value) === `[object ${className}]`
+}
+
 export function checkBytes(value: unknown, name: string): Uint8Array {
   if (isBytes(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
-  if (value instanceof ArrayBuffer) return new Uint8Array(value)
+  if (isBuiltIn(value, 'ArrayBuffer')) return new Uint8Array(value as ArrayBuffer)
   throw wrongType(name, 'a Uint8Array', value)
 }
 

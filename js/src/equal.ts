@@ -1,10 +1,11 @@
+import { isBytes } from './check.js'
+
 /** Whether two values of a document, a schema or a row have the same content. The order of sets and maps counts. */
 export function isEqual(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
+  if (isBytes(a) && isBytes(b)) return a.length === b.length && a.every((byte, index) => byte === b[index])
   if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false
-  if (a instanceof Uint8Array && b instanceof Uint8Array)
-    return a.length === b.length && a.every((byte, index) => byte === b[index])
   if (Array.isArray(a) && Array.isArray(b))
     return a.length === b.length && a.every((element, index) => isEqual(element, b[index]))
   if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime())
@@ -19,7 +20,7 @@ export function isEqual(a: unknown, b: unknown): boolean {
 /** A deep copy of a value of a document or a schema. */
 export function copyOf<Content>(value: Content): Content {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof Uint8Array) return value.slice() as Content
+  if (isBytes(value)) return new Uint8Array(value) as Content
   if (value instanceof Date) return new Date(value) as Content
   if (Array.isArray(value)) return value.map(copyOf) as Content
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, copyOf(field)])) as Content

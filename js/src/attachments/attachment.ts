@@ -1,6 +1,6 @@
 // The reference to an attached file, and how a file becomes an attachment.
 
-import { isBytes, isPlainObject, wrongType } from '../check.js'
+import { isBuiltIn, isBytes, isPlainObject, wrongType } from '../check.js'
 import { Sha256 } from '../generated/bindings.js'
 import { PIECE_BYTES, type FileId, type LocalFiles } from './local.js'
 
@@ -66,9 +66,10 @@ export const newCopyId = (): string => toHex(crypto.getRandomValues(new Uint8Arr
 
 /** Bytes are copied, so the app may reuse their buffer. */
 export function checkContent(content: unknown): Blob {
-  if (!(content instanceof Blob) && !isBytes(content))
-    throw wrongType('file', 'a File, a Blob or a Uint8Array', content)
-  return content instanceof Blob ? content : new Blob([content as BlobPart])
+  if (isBytes(content)) return new Blob([content as BlobPart])
+  if (content instanceof Blob || isBuiltIn(content, 'Blob') || isBuiltIn(content, 'File'))
+    return content as Blob
+  throw wrongType('file', 'a File, a Blob or a Uint8Array', content)
 }
 
 export function checkMediaType(given: string): string {

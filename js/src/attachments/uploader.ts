@@ -4,6 +4,7 @@ import type { LocalFile, UploadProgress } from '../sync/messages.js'
 import { messageOf, SyncError, type StatusError } from '../status.js'
 import { coalesce, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
+import { webLocks } from '../web-locks.js'
 import { hasUnsentReuse } from '../storage/note.js'
 import { Refusal, request, Watchdog, type Access, type RequestOptions } from './http.js'
 import { isDeleted, isPending, keyOf, PIECE_BYTES } from './local.js'
@@ -17,7 +18,7 @@ const DAMAGED: StatusError = {
 
 /** Runs the work unless another tab or link does. Returns whether it has. */
 async function unlessTaken(name: string, work: () => Promise<void>): Promise<boolean> {
-  const locks = (globalThis as { navigator?: { locks?: LockManager } }).navigator?.locks
+  const locks = webLocks()
   const isFree = await locks?.request(name, { ifAvailable: true }, (lock) => lock !== null).catch(() => true)
   if (isFree === false) return false
   await (locks && isFree ? locks.request(name, work) : work())

@@ -2,6 +2,7 @@
 
 import { isEqual } from '../equal.js'
 import { hashOf } from '../hash.js'
+import { webLocks } from '../web-locks.js'
 import { parseAll, type Key, type Store } from './store.js'
 
 export interface Account {
@@ -86,7 +87,7 @@ let latestChange: Promise<unknown> = Promise.resolve()
 
 /** Changes to the accounts take turns, in all tabs if the browser has Web Locks. */
 export function exclusively<Result>(change: () => Promise<Result>): Promise<Result> {
-  const locks = (globalThis as { navigator?: { locks?: LockManager } }).navigator?.locks
+  const locks = webLocks()
   let attempt: Promise<Result> | undefined
   const start = () => (attempt ??= change())
   // The request fails without calling back if the page may not use Web Locks.

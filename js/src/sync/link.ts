@@ -71,13 +71,13 @@ export class Link {
     socket.binaryType = 'arraybuffer'
     socket.onopen = this.#start.bind(this)
     socket.onmessage = ({ data: message }) => {
-      if (!(message instanceof ArrayBuffer)) {
+      if (typeof message === 'string') {
         this.fail({ code: 'protocol', message: 'the server has sent text, so it is not a sync daemon' })
         return
       }
       this.#hasHeard = true
       if (!this.#timers.has('check')) this.#after('check', CHECK_MS, this.#check.bind(this))
-      this.#session?.raw.receive(performance.now(), new Uint8Array(message))
+      this.#session?.raw.receive(performance.now(), new Uint8Array(message as ArrayBuffer))
       this.#advance()
     }
     socket.onerror = () => undefined // a close event follows

@@ -1,7 +1,9 @@
+import { webLocks } from '../web-locks.js'
+
 /** The Web Lock that elects the tab with the socket. Without Web Locks, as on a page without HTTPS, every tab gets it. */
 export class Lock {
   readonly #name: string
-  readonly #manager = (globalThis as { navigator?: { locks?: LockManager } }).navigator?.locks
+  readonly #manager = webLocks()
   readonly #onLost: () => void
   #isShared = this.#manager !== undefined
   #release: (() => void) | undefined

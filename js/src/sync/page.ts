@@ -19,18 +19,27 @@ export function isWithoutNetwork(): boolean {
 /** Listens to the life cycle of the page, until the signal aborts. A worker has only the network's events, and Node has none. */
 export function watchPage(events: PageEvents, signal: AbortSignal): void {
   const scope = globalThis as Partial<EventTarget> & { document?: Document }
+  // jsdom refuses a signal of Node as an option of `addEventListener`.
+  const listen = (
+    target: Partial<EventTarget> | undefined,
+    type: string,
+    listener: (event: Event) => void,
+  ) => {
+    target?.addEventListener?.(type, listener)
+    signal.addEventListener('abort', () => target?.removeEventListener?.(type, listener))
+  }
   const on = (target: Partial<EventTarget> | undefined, type: string, handler: () => keyof PageEvents) => {
     const listener = () => {
       events[handler()]()
     }
-    target?.addEventListener?.(type, listener, { signal })
+    listen(target, type, listener)
   }
   on(scope, 'online', () => 'onWake')
   on(scope, 'offline', () => 'onOffline')
   const confirmLeaving = (event: Event) => {
     if (!events.mayLeave()) event.preventDefault()
   }
-  scope.addEventListener?.('beforeunload', confirmLeaving, { signal })
+  listen(scope, 'beforeunload', confirmLeaving)
   on(scope, 'pagehide', () => 'onSuspend')
   on(scope, 'pageshow', () => 'onResume')
   on(scope.document, 'freeze', () => 'onSuspend')
