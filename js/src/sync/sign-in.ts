@@ -1,6 +1,7 @@
 // Checks the options that say whose data is opened, and finds that data on this device.
 
 import { checkArray, checkString, wrongType } from '../check.js'
+import { MemoryStore } from '../memory-store.js'
 import {
   accountsAt,
   exclusively,
@@ -37,9 +38,11 @@ export interface SyncOptions {
   user?: string | undefined
   /** Where Node stores documents. The default is `crdt-data` in the working directory. A browser ignores it. */
   directory?: string | undefined
+  /** Keeps the local data in memory, as a test wants it. It takes the place of IndexedDB and of `directory`. */
+  store?: MemoryStore | undefined
 }
 
-export const SYNC_OPTIONS = ['server', 'previousServer', 'token', 'user', 'directory'] as const
+export const SYNC_OPTIONS = ['server', 'previousServer', 'token', 'user', 'directory', 'store'] as const
 
 /** The options, checked. */
 export interface Settings {
@@ -57,13 +60,19 @@ export function parseServers(servers: SyncOptions['server'], option: string): UR
   return list.map((server) => parseServer(checkString(server, option)))
 }
 
+export function storeOf({ directory, store }: Pick<SyncOptions, 'directory' | 'store'>): Store {
+  if (directory !== undefined) checkString(directory, 'directory')
+  if (store === undefined) return platform().store(directory)
+  if (!(store instanceof MemoryStore)) throw wrongType('store', 'a MemoryStore', store)
+  return store.content
+}
+
 /** `source` takes the place of the `token` option. */
 export function checkSettings(options: SyncOptions, source?: TokenSource): Settings {
-  const { user, directory } = options
+  const { user } = options
   const token = options.token ?? undefined
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
     throw wrongType('token', 'a string or a function', token)
-  if (directory !== undefined) checkString(directory, 'directory')
   if (user !== undefined && checkString(user, 'user') === '') throw new TypeError('user must not be empty')
   const [servers, previous] = [
     parseServers(options.server, 'server'),
@@ -72,7 +81,7 @@ export function checkSettings(options: SyncOptions, source?: TokenSource): Setti
   if (servers.length === 0 && previous.length > 0)
     throw new TypeError('previousServer needs a server to move to')
   return {
-    store: platform().store(directory),
+    store: storeOf(options),
     target: servers.length === 0 ? undefined : { servers, token: source ?? new TokenSource(token) },
     owner: { servers: servers.map(addressOf), previous: previous.map(addressOf), user },
   }
