@@ -11,6 +11,7 @@ export type SyncErrorCode =
   | 'token-failed'
   | 'unauthorized'
   | 'connection-refused'
+  | 'daemon-full'
   | 'forbidden'
   | 'read-only'
   | 'edits-refused'

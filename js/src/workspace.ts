@@ -507,7 +507,7 @@ export class Workspace<Row = unknown> {
   }
 
   #read(): Reading {
-    const { state, error } = this.#report()
+    const { state, error, delay } = this.#report()
     const { states } = this.#data
     // The status counts the changes of all documents, so it also says why those outside the prefix are stuck.
     const select = (name: string, docState: DocState) =>
@@ -516,7 +516,8 @@ export class Workspace<Row = unknown> {
       state: state === 'synced' && !this.#hasSynced ? 'syncing' : state,
       unsynced: states.unsentCount + this.#stranded.length,
       upload: states.upload(() => true),
-      error: this.#endedBy ?? error ?? this.#findProblem(select),
+      error:
+        this.#endedBy ?? error ?? this.#findProblem(select) ?? (states.unsentCount > 0 ? delay : undefined),
     }
   }
 

@@ -1,7 +1,7 @@
 // The requests for attachments. `docs/reference/routes.md` describes the routes.
 
 import { messageOf, SyncError, type SyncErrorCode } from '../status.js'
-import { isReachable } from '../sync/server.js'
+import { blamesFullDisk, isReachable } from '../sync/server.js'
 import { sleep } from '../tasks.js'
 import type { FileId } from './local.js'
 
@@ -62,9 +62,10 @@ async function refusalOf(response: Response, method: string): Promise<Refusal> {
     413: 'edits-refused',
     422: 'attachment-damaged',
   }
+  const isFull = status >= 500 && blamesFullDisk(detail)
   return new Refusal(
     status,
-    codes[status] ?? 'connection-refused',
+    codes[status] ?? (isFull ? 'daemon-full' : 'connection-refused'),
     `the daemon answers with status ${String(status)} for an attachment: ${detail}`,
   )
 }

@@ -280,7 +280,8 @@ export class Coordinator {
     let unsynced = countUnsent({ ...docState, edits })
     if (countsClosed) unsynced += states.unsentCountOfClosed - (docState.isOpen ? 0 : countUnsent(docState))
     const gravest = this.#error(error) ?? (countsClosed ? states.dangerToClosed : undefined)
-    return { state, unsynced, upload: states.upload(isCounted), error: gravest }
+    const delay = unsynced > 0 && state !== 'offline' ? this.#scope?.report.delay : undefined
+    return { state, unsynced, upload: states.upload(isCounted), error: gravest ?? delay }
   }
 
   /** The gravest of the document's errors. `reported` is that of its connection. */

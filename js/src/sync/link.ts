@@ -1,5 +1,6 @@
 import { Uploader } from '../attachments/uploader.js'
 import { coalesce, unref, type Timer } from '../tasks.js'
+import { DiskWatch } from './disk-watch.js'
 import type { LocalData } from './local-data.js'
 import type { Interest } from './messages.js'
 import { platform } from './platform.js'
@@ -54,6 +55,7 @@ export class Link {
   readonly #timers = new Map<'wake' | 'silence' | 'check' | 'retry', Timer>()
   #session: Session | undefined
   #uploader: Uploader | undefined
+  #diskWatch: DiskWatch | undefined
   #resolveEnded: ((ending: Ending) => void) | undefined
   #diagnosis: Promise<StatusError | undefined> | undefined
   #wakeAt = 0
@@ -116,6 +118,11 @@ export class Link {
     return this.#uploader?.isChecking === true
   }
 
+  /** Why the daemon confirms no edits, if that is known. */
+  get delay(): StatusError | undefined {
+    return this.#diskWatch?.error
+  }
+
   /** Adds a member, or takes over its changed interest. */
   add(member: Member): void {
     const before = this.#members.get(member)
@@ -169,7 +176,9 @@ export class Link {
         if (!this.#timers.has('retry'))
           this.#after('retry', this.#options.retryPauseMs(), this.close.bind(this))
       },
+      onConfirmation: () => this.#diskWatch?.noteConfirmation(),
     }))
+    this.#diskWatch = new DiskWatch(this.server, this.#data.states, this.#notifyAll.bind(this))
     this.#uploader = new Uploader(
       this.#data,
       { ...this.#options, idOf: this.#data.idOf.bind(this.#data) },
@@ -188,6 +197,7 @@ export class Link {
     this.#socket.onopen = this.#socket.onmessage = this.#socket.onclose = null
     this.#socket.close()
     this.#uploader?.stop()
+    this.#diskWatch?.stop()
     this.#session?.close()
     // Each of the remaining rebases would end the next connection too.
     const rebases = this.#session?.rebases
@@ -223,6 +233,12 @@ export class Link {
     for (const [member, interest] of [...this.#members]) {
       if (!isOver() && (interest?.isPrefix !== false || changed?.has(interest.name) !== false))
         member.notify()
+    }
+  }
+
+  #notifyAll(): void {
+    for (const member of [...this.#members.keys()]) {
+      if (!this.#hasEnded) member.notify()
     }
   }
 

@@ -21,6 +21,8 @@ export function includes({ name, isPrefix }: Interest, doc: string): boolean {
 export interface Report {
   readonly state: SyncState
   readonly error: StatusError | undefined
+  /** Why the daemon confirms no edits, although the connection works. It concerns only those who have unsent changes. */
+  readonly delay?: StatusError | undefined
 }
 
 /** What a connection says about a document that is open in some tab, or that it cannot sync. */

@@ -219,6 +219,7 @@ export class Scope implements Member {
       return {
         state: session.hasCaughtUp && !this.#link?.isCheckingFiles ? 'synced' : 'syncing',
         error: undefined,
+        delay: this.#link?.delay,
       }
     }
     // Retries count as offline, so that a badge does not flicker.

@@ -1,4 +1,4 @@
-// The address of a daemon, and why it does not accept a connection.
+// The address of a daemon, and why it does not accept a connection or confirm edits.
 
 import type { StatusError } from '../status.js'
 
@@ -53,6 +53,23 @@ export function isReachable(server: URL, signal = AbortSignal.timeout(PROBE_TIME
     () => true,
     () => false,
   )
+}
+
+/** Whether the reason that a daemon gives for a failure is its full disk. No status or code tells that from other failures. */
+export function blamesFullDisk(reason: string): boolean {
+  return reason.includes('the disk is full')
+}
+
+/** Asks the health check, which needs no token. If a proxy does not pass that on, the answer is no. */
+export async function hasFullDisk(server: URL): Promise<boolean> {
+  const url = new URL('readyz', httpUrlOf(server))
+  try {
+    const response = await fetch(url, { cache: 'no-store', signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) })
+    const reason = await response.text()
+    return response.status === 503 && blamesFullDisk(reason)
+  } catch {
+    return false
+  }
 }
 
 /** How a daemon answers a handshake. With neither an error nor an acceptance, it is unreachable. */

@@ -36,6 +36,8 @@ export interface SessionEvents {
   onEnd(error?: StatusError): void
   /** A document whose edits were refused has new ones, which the daemon looks at only on another connection. */
   onRetry(): void
+  /** The daemon has confirmed that edits are on its disk. */
+  onConfirmation(): void
 }
 
 /** What one connection has exchanged about a document. Everything that outlasts it is in the document's `DocState`. */
@@ -398,6 +400,7 @@ export class Session {
       case 'acknowledged':
         this.#hasExchanged = true
         this.#hasWorked = true
+        this.#events.onConfirmation()
         this.#hosted.host(event.name)
         return
       case 'deleted':
