@@ -10,13 +10,12 @@ import { explain, isTolerable, LOGGED_OUT, rethrow } from './storage/partition.j
 import type { OldCopy, Store } from './storage/store.js'
 import { Hub } from './sync/hub.js'
 import { countEdits } from './sync/moves.js'
-import { platform } from './sync/platform.js'
 import { addressOf } from './sync/server.js'
-import { parseServers, type SyncOptions } from './sync/sign-in.js'
+import { parseServers, storeOf, type SyncOptions } from './sync/sign-in.js'
 import type { Unsent } from './status.js'
 
 /** Selects local data. Without `server` and `user`, it is all that is on this device. */
-export type LocalDataOptions = Pick<SyncOptions, 'server' | 'user' | 'directory'>
+export type LocalDataOptions = Pick<SyncOptions, 'server' | 'user' | 'directory' | 'store'>
 
 export interface LogOutOptions extends LocalDataOptions {
   /** It is asked about unsent changes and a member's last key to a vault, and returns whether to drop them. Without it, `logOut` rejects then. */
@@ -36,12 +35,12 @@ interface Selection {
 }
 
 async function withSelection<Result>(
-  { server, user, directory }: LocalDataOptions,
+  { server, user, ...place }: LocalDataOptions,
   work: (selection: Selection) => Promise<Result>,
 ): Promise<Result> {
   const addresses = parseServers(server, 'server').map(addressOf)
   if (user !== undefined) checkString(user, 'user')
-  const store = platform().store(directory === undefined ? undefined : checkString(directory, 'directory'))
+  const store = storeOf(place)
   await init()
   const orNone =
     <Empty>(empty: Empty) =>
@@ -127,7 +126,7 @@ async function confirmAndRemove(selection: Selection, confirm: Confirm | undefin
 
 /** The local documents with changes that no daemon has, whether or not they are open. */
 export async function listUnsent(options: LocalDataOptions = {}): Promise<Unsent[]> {
-  return withSelection(checkOptions(options, ['server', 'user', 'directory']), unsentIn)
+  return withSelection(checkOptions(options, ['server', 'user', 'directory', 'store']), unsentIn)
 }
 
 /**
@@ -135,7 +134,7 @@ export async function listUnsent(options: LocalDataOptions = {}): Promise<Unsent
  * Resolves with whether the data is removed.
  */
 export async function logOut(options: LogOutOptions = {}): Promise<boolean> {
-  const { confirm } = checkOptions(options, ['server', 'user', 'directory', 'confirm'])
+  const { confirm } = checkOptions(options, ['server', 'user', 'directory', 'store', 'confirm'])
   if (confirm !== undefined) checkFunction(confirm, 'confirm')
   return withSelection(options, async (selection) => {
     // Only an open vault can tell whether its key is a spare one, and tell the other devices that this one has left.

@@ -22,6 +22,7 @@ export type { TreeRow } from './handles/structure.js'
 export { TextHandle } from './handles/text.js'
 export { init, initFrom, type ModuleSource } from './init.js'
 export { listUnsent, logOut, type LocalDataOptions, type LogOutOptions } from './log-out.js'
+export { MemoryStore } from './memory-store.js'
 export { open, SyncedDoc, type AttachmentOptions, type OpenOptions } from './open.js'
 export { applyPatch } from './patch.js'
 export {
