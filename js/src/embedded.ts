@@ -5,7 +5,14 @@ import { fromBase64 } from './base64.js'
 const OPCODES = 256
 
 export async function unpackModule(gzipInBase64: string): Promise<Uint8Array<ArrayBuffer>> {
-  const bytes = new Blob([fromBase64(gzipInBase64)]).stream().pipeThrough(new DecompressionStream('gzip'))
+  // A Blob would be shorter, but that of jsdom has no stream.
+  const packed = new ReadableStream<BufferSource>({
+    start(controller) {
+      controller.enqueue(fromBase64(gzipInBase64))
+      controller.close()
+    },
+  })
+  const bytes = packed.pipeThrough(new DecompressionStream('gzip'))
   return joinStreams(new Uint8Array(await new Response(bytes).arrayBuffer()))
 }
 

@@ -105,7 +105,7 @@ export class Packer {
     } else if (typeof value === 'bigint') {
       const at = this.byte(Tag.Bigint).#take(8)
       this.#view.setBigInt64(at, value, true)
-    } else if (value instanceof Uint8Array) {
+    } else if (ArrayBuffer.isView(value)) {
       const at = this.byte(Tag.Bytes).length(value.length).#take(value.length)
       this.#bytes.set(value, at)
     } else if (Array.isArray(value)) {

@@ -1,6 +1,6 @@
 // Gives a new value the unchanged parts of the one before it.
 
-import { isPlainObject } from '../check.js'
+import { isBytes, isPlainObject } from '../check.js'
 import { isEqual } from '../equal.js'
 import { setEntry } from '../packed.js'
 
@@ -73,6 +73,6 @@ function fingerprint(element: object): string {
   const { id } = element as { id?: unknown }
   if (typeof id === 'string' || typeof id === 'number') return `#${String(id)}`
   return JSON.stringify(element, (_, value: unknown) =>
-    typeof value === 'bigint' || value instanceof Uint8Array ? String(value) : value,
+    typeof value === 'bigint' || isBytes(value) ? String(value) : value,
   )
 }

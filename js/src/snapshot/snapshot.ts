@@ -1,4 +1,4 @@
-import { isPlainObject } from '../check.js'
+import { isBytes, isPlainObject } from '../check.js'
 import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
 import type { Locator } from '../locator.js'
@@ -34,7 +34,7 @@ export const UNTYPED: EntryReader = {
   },
   read(stored, readPart = readAnew) {
     if (Array.isArray(stored)) return stored.map((element) => readPart(UNTYPED, element))
-    if (!isPlainObject(stored)) return stored instanceof Uint8Array ? stored.slice() : stored
+    if (!isPlainObject(stored)) return isBytes(stored) ? stored.slice() : stored
     const content = {}
     for (const key of storedKeys(stored)) setEntry(content, key, readPart(UNTYPED, stored[key]))
     return content
