@@ -20,7 +20,7 @@ import { Listeners } from './listeners.js'
 import { explain, isTolerable } from './storage/partition.js'
 import { decodeRecord } from './storage/record.js'
 import { collectGarbage, discardChanges, reuseName } from './sync/changes.js'
-import { Coordinator } from './sync/coordinator.js'
+import { Coordinator, type LateSaver } from './sync/coordinator.js'
 import type { Hub } from './sync/hub.js'
 import type { LocalData } from './sync/local-data.js'
 import type { Scope, Target } from './sync/scope.js'
@@ -40,6 +40,16 @@ export interface AttachmentOptions {
   onProgress?: ((progress: DownloadProgress) => void) | undefined
 }
 
+/**
+ * How a closed document reaches its workspace.
+ * @internal
+ */
+export interface Reopener {
+  readonly save: LateSaver
+  /** Opens the document again for some work. */
+  reopen<Result>(work: (doc: SyncedDoc) => Promise<Result>): Promise<Result>
+}
+
 /** A handle knows only its engine, and the attachments belong to the document. */
 const syncedDocs = new WeakMap<Engine, SyncedDoc>()
 
@@ -53,6 +63,7 @@ export class SyncedDoc extends Doc {
   readonly sealsFiles: boolean = false
   readonly #coordinator: Coordinator
   readonly #attaching = new Set<Promise<unknown>>()
+  #reopener: Reopener | undefined
 
   /** @internal */
   constructor(name: string, hub: Hub) {
@@ -113,6 +124,28 @@ export class SyncedDoc extends Doc {
     return this.#coordinator.signal
   }
 
+  /**
+   * It is there once a workspace's document is closed.
+   * @internal
+   */
+  protected get reopener(): Reopener | undefined {
+    return this.#coordinator.isClosed ? this.#reopener : undefined
+  }
+
+  /** @internal */
+  passLateChangesTo(reopener: Reopener | undefined): void {
+    this.#reopener = reopener
+    this.#coordinator.saveLateEditsWith(reopener?.save)
+  }
+
+  /**
+   * Whether this document can take the edits of a closed one with its name.
+   * @internal
+   */
+  continues(closed: SyncedDoc): boolean {
+    return this.#coordinator.continues(closed.#coordinator)
+  }
+
   /** Calls the listener with the status, at once and after each change. */
   onStatus(listener: (status: Status) => void): Unsubscribe {
     return this.#coordinator.status.subscribe(listener)
@@ -157,7 +190,9 @@ export class SyncedDoc extends Doc {
   /** Stores a file on this device, and uploads it in the background. Keep the result in the document. */
   async attach(file: Blob | Uint8Array, options: { type?: string | undefined } = {}): Promise<Attachment> {
     const { type } = checkOptions(options, ['type'])
-    return this.#attach(checkContent(file), type === undefined ? undefined : checkString(type, 'type'))
+    const blob = checkContent(file)
+    if (this.reopener) return this.reopener.reopen((doc) => doc.attach(blob, { type }))
+    return this.#attach(blob, type === undefined ? undefined : checkString(type, 'type'))
   }
 
   /**
@@ -220,6 +255,7 @@ export class SyncedDoc extends Doc {
 
   /** Deletes an attached file here and, in the background, on the daemon. The document is not changed. */
   async deleteAttachment(attachment: Attachment): Promise<void> {
+    if (this.reopener) return this.reopener.reopen((doc) => doc.deleteAttachment(attachment))
     const file = { ...checkAttachment(attachment), name: this.name }
     await this.#withData(({ files, account }) => deleteFile(files, file, account.servers.length > 0))
   }

@@ -32,6 +32,7 @@ import {
 import type { TokenSource } from './sync/token.js'
 import { coalesce, forEach, Queues } from './tasks.js'
 import type { Unsubscribe } from './types.js'
+import { LateEdits } from './workspace/late-edits.js'
 import { Query, type QueryOptions, type Table } from './workspace/query.js'
 import { Rows, type IndexOptions } from './workspace/rows.js'
 
@@ -75,6 +76,12 @@ export class Workspace<Row = unknown> {
   readonly #rowChanges = new Listeners<ReadonlySet<string>>()
   readonly #updateSoon = coalesce(this.#update.bind(this))
   readonly #subscriptions: Unsubscribe[] = []
+  /** @internal */
+  protected readonly lateEdits = new LateEdits({
+    isOpen: () => this.#closing === undefined,
+    update: this.update.bind(this),
+    onChange: this.#updateSoon,
+  })
   /** The deleted documents whose room can be freed. */
   readonly #untidy = new Set<string>()
   #stranded: string[] = []
@@ -141,6 +148,7 @@ export class Workspace<Row = unknown> {
       this.createDoc(name, this.#hub),
     )
     this.#docs.add(doc)
+    doc.passLateChangesTo(this.lateEdits.reopenerOf(doc))
     // The connection must not be given up before a document that is being closed has left its edits to it.
     const forget = () => this.#docs.delete(doc)
     doc.signal.addEventListener('abort', () => void doc.close().then(forget, forget))
@@ -226,6 +234,7 @@ export class Workspace<Row = unknown> {
   async discard(name: string): Promise<void> {
     checkName(checkString(name, 'name'))
     await discardChanges(this.#check(this.prefix), name)
+    this.lateEdits.dismiss(name)
   }
 
   /** Connects again at once, with a new token, so that the daemon looks at refused changes once more. */
@@ -330,6 +339,20 @@ export class Workspace<Row = unknown> {
 
   async #edit<Result>(name: string, edit: (doc: SyncedDoc) => Result | Promise<Result>): Promise<Result> {
     const doc = await this.open(name)
+    // An update reports the edits that follow an early close itself. Reopening the document would also wait for this very update.
+    doc.passLateChangesTo(undefined)
+    try {
+      return await this.#editAndClose(doc, edit)
+    } finally {
+      doc.passLateChangesTo(this.lateEdits.reopenerOf(doc))
+    }
+  }
+
+  async #editAndClose<Result>(
+    doc: SyncedDoc,
+    edit: (doc: SyncedDoc) => Result | Promise<Result>,
+  ): Promise<Result> {
+    const { name } = doc
     let result
     try {
       if (this.#data.states.get(name).isDeleted) throw new SyncError(named(name, DELETED))
@@ -499,6 +522,7 @@ export class Workspace<Row = unknown> {
     })
     if (problem !== undefined) return problem
 
+    if (this.lateEdits.count > 0) return false
     for (const name of this.#data.states.unsentNames) {
       if (name.startsWith(this.prefix)) return false
     }
@@ -514,10 +538,14 @@ export class Workspace<Row = unknown> {
       name.startsWith(this.prefix) || countUnsent(docState) > 0 ? this.#problemOf(docState) : undefined
     return {
       state: state === 'synced' && !this.#hasSynced ? 'syncing' : state,
-      unsynced: states.unsentCount + this.#stranded.length,
+      unsynced: states.unsentCount + this.#stranded.length + this.lateEdits.count,
       upload: states.upload(() => true),
       error:
-        this.#endedBy ?? error ?? this.#findProblem(select) ?? (states.unsentCount > 0 ? delay : undefined),
+        this.#endedBy ??
+        error ??
+        this.#findProblem(select) ??
+        this.lateEdits.error ??
+        (states.unsentCount > 0 ? delay : undefined),
     }
   }
 

@@ -4,7 +4,7 @@ import { isGuest, type Account } from '../storage/accounts.js'
 import type { StoredRecord } from '../storage/record.js'
 import { coalesce } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
-import { isSuperseded } from '../storage/note.js'
+import { generationOf, isSuperseded } from '../storage/note.js'
 import { dropDeleted } from './changes.js'
 import type { Copy } from './copy.js'
 import { countUnsent } from './doc-state.js'
@@ -32,6 +32,9 @@ const CLOSED: StatusError = {
 }
 const OFFLINE: Report = { state: 'offline', error: undefined }
 
+/** Stores the edits of a closed document. It returns nothing if it is too late for that. */
+export type LateSaver = () => Promise<void> | undefined
+
 /** Why the holder of a token, or of none, may no longer use an account. */
 export function exclusionFrom(data: LocalData, target: Target | undefined): StatusError | undefined {
   // A user who signs in takes over the guest's data, which a tab without a token must then not write to.
@@ -56,7 +59,10 @@ export class Coordinator {
   #ownsScope = false
   #hasServer = false
   #endedBy: StatusError | undefined
-  #hasEditAfterClose = false
+  #saveLate: LateSaver | undefined
+  /** The storing of the latest edit after the document was closed, and why that has failed. */
+  #lateSaving: Promise<void> | undefined
+  #lateFailure: StatusError | undefined
   /** Whether the app has opened a name whose document was deleted already, and so means the next one. */
   #awaitsSuccessor = false
   #closing: Promise<void> | undefined
@@ -85,6 +91,10 @@ export class Coordinator {
 
   get isDownloaded(): boolean {
     return this.#replica.note.isDownloaded === true
+  }
+
+  get isClosed(): boolean {
+    return this.#closing !== undefined
   }
 
   /** Throws once the document is closed. */
@@ -123,11 +133,24 @@ export class Coordinator {
     this.#attach()
   }
 
+  saveLateEditsWith(save: LateSaver | undefined): void {
+    this.#saveLate = save
+  }
+
+  /** Whether this copy can take the edits of a closed one. After a deletion or `discard`, they would bring back what was removed. */
+  continues(closed: Coordinator): boolean {
+    const [now, then] = [this.#replica, closed.#replica]
+    if (now.epoch === then.epoch) return true
+    // A forgotten document has only left this device.
+    return now.note.isForgotten === true && generationOf(now.note) === generationOf(then.note)
+  }
+
   async whenStored(): Promise<void> {
-    if (this.#hasEditAfterClose) throw new SyncError(CLOSED)
+    if (this.#lateFailure !== undefined) throw new SyncError(this.#lateFailure)
     // The app may be inside a transaction.
     await (this.#closing ?? Promise.resolve().then(() => this.#closing ?? this.#copy.flush()))
-    if (this.#closing && this.#copy.failure) throw new SyncError(this.#copy.failure)
+    if (this.#lateSaving !== undefined) await this.#lateSaving
+    else if (this.#closing && this.#copy.failure) throw new SyncError(this.#copy.failure)
   }
 
   whenSynced(): Promise<void> {
@@ -187,12 +210,26 @@ export class Coordinator {
 
   #createCopy(): Copy {
     const onEdit = () => {
-      this.#hasEditAfterClose = this.#lifetime.signal.aborted
+      if (this.#lifetime.signal.aborted) this.#handleLateEdit()
       this.#updateSoon()
     }
     return this.#hub.data.copies.create(this.#name, this.#replica, 'open', {
       onChange: this.#updateSoon,
       onEdit,
+    })
+  }
+
+  #handleLateEdit(): void {
+    const saving = this.#saveLate?.()
+    if (saving !== undefined && saving === this.#lateSaving) return
+    this.#lateSaving = saving
+    this.#lateFailure = saving === undefined ? CLOSED : undefined
+    if (saving === undefined) return
+    // A page that ended now would lose the edit, so the user is asked before leaving it.
+    this.#hub.data.whileStoring(saving).catch((error: unknown) => {
+      if (saving !== this.#lateSaving) return
+      this.#lateFailure = error instanceof SyncError ? error : CLOSED
+      this.#updateSoon()
     })
   }
 
@@ -287,7 +324,7 @@ export class Coordinator {
   /** The gravest of the document's errors. `reported` is that of its connection. */
   #error(reported: StatusError | undefined): StatusError | undefined {
     if (this.#endedBy !== undefined) return this.#endedBy
-    if (this.#hasEditAfterClose) return CLOSED
+    if (this.#lateFailure !== undefined) return this.#lateFailure
     const { loss, failure, refusal, isWithdrawn } = this.#hub.data.states.get(this.#name)
     const { dropped } = this.#replica
     const current = this.#copy.failure ?? reported

@@ -63,7 +63,7 @@ export class LocalData {
   #account: Account
   #loading: Promise<void> | undefined
   #ended: StatusError | undefined
-  #unstoredFiles = 0
+  #unstoredCount = 0
 
   constructor(store: Store, account: Account) {
     this.store = store
@@ -100,7 +100,7 @@ export class LocalData {
   /** Whether edits or files would be lost if the page ended after `saveBeforeExit`. */
   get hasEditsAtRisk(): boolean {
     if (this.#ended !== undefined) return false
-    if (this.#unstoredFiles > 0 || this.store.hasWriteAtRisk === true) return true
+    if (this.#unstoredCount > 0 || this.store.hasWriteAtRisk === true) return true
     return this.copies.writing.some(({ failure, replica }) => failure !== undefined && replica.unsynced > 0)
   }
 
@@ -109,10 +109,10 @@ export class LocalData {
     return idOf(name, generationOf(this.catalogue.entries.get(name)))
   }
 
-  /** Counts a file as at risk until the promise of storing it has settled. */
+  /** Counts a file or an edit as at risk until the promise of storing it has settled. */
   whileStoring<Result>(storing: Promise<Result>): Promise<Result> {
-    this.#unstoredFiles++
-    return storing.finally(() => this.#unstoredFiles--)
+    this.#unstoredCount++
+    return storing.finally(() => this.#unstoredCount--)
   }
 
   /** The listener is called when the account changes or ends. */

@@ -123,7 +123,9 @@ export class VaultDoc extends SyncedDoc {
     options: { type?: string | undefined } = {},
   ): Promise<SealedAttachment> {
     const { type } = checkOptions(options, ['type'])
-    const [blob, key, carrier] = [checkSize(checkContent(file)), newFileKey(), this.#writableCarrier]
+    const blob = checkSize(checkContent(file))
+    if (this.reopener) return this.reopener.reopen((doc) => (doc as VaultDoc).attach(blob, { type }))
+    const [key, carrier] = [newFileKey(), this.#writableCarrier]
     const mediaType = checkMediaType(type === undefined ? blob.type : checkString(type, 'type'))
     const storing = sealFile(blob, key).then(async (sealed) => {
       const carried = await carrier.attach(sealed)
@@ -156,6 +158,7 @@ export class VaultDoc extends SyncedDoc {
 
   /** Deletes an attached file here and on the daemon. Devices that have read it keep it. */
   override async deleteAttachment(attachment: Attachment): Promise<void> {
+    if (this.reopener) return this.reopener.reopen((doc) => doc.deleteAttachment(attachment))
     const carried = toCarried(checkSealed(attachment, this.#carrierId))
     await this.#writableCarrier.deleteAttachment(carried)
     await super.deleteAttachment(carried)

@@ -270,6 +270,7 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     checkName(checkString(name, 'name'))
     const [id, { carriers, plain, sealed }] = [this.#open.carrierOf(name), this.#parts]
     const carrier = carriers.prefix + id
+    this.lateEdits.dismiss(name)
     this.#checkCarried(name, id)
     if (
       sealed.data.states.get(carrier).edits > 0 &&
@@ -495,7 +496,7 @@ export class Vault<Row = unknown> extends Workspace<Row> {
   #countUnsent(): number {
     const { sealed, plain } = this.#parts
     sealed.data.states.refresh()
-    return plain.data.states.unsentCount + this.#unsentInCarriers.total
+    return plain.data.states.unsentCount + this.#unsentInCarriers.total + this.lateEdits.count
   }
 
   /** Names the document in the place of its carrier. */
@@ -526,7 +527,12 @@ export class Vault<Row = unknown> extends Workspace<Row> {
   #read(): Reading {
     const { state, upload } = this.#parts.carriers.status
     if (this.#closing !== undefined)
-      return { state: 'offline', unsynced: super.status.unsynced, upload: undefined, error: this.#endedBy }
+      return {
+        state: 'offline',
+        unsynced: super.status.unsynced,
+        upload: undefined,
+        error: this.#endedBy ?? this.lateEdits.error,
+      }
     const errors = this.#errors()
     const isDone = () => this.#isCurrent && !errors.some(isRefusal)
     return {
