@@ -52,6 +52,7 @@ pages! {
     javascript_rich_text: "docs/javascript-rich-text.md",
     javascript_storage: "docs/javascript-storage.md",
     javascript_sync: "docs/javascript-sync.md",
+    javascript_testing: "docs/javascript-testing.md",
     javascript_workspaces: "docs/javascript-workspaces.md",
     leases: "docs/leases.md",
     migrating: "docs/migrating.md",
