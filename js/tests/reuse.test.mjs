@@ -233,3 +233,19 @@ test("deleting a blank draft spares the daemon's document", async t => {
   await assert.rejects(notes.whenSynced(), { code: 'edits-refused', message: /unrelated/ })
   assert.deepEqual(await backend.read(NAME), { title: 'old' })
 })
+
+// The daemon answered for the name's next document, so the confirmed file became unsent, and kept the old document here.
+test('a device whose attachment was confirmed gets the next document of the name', async t => {
+  const { backend, server } = await setUp(t)
+  const directory = newDirectory(t)
+  const notes = await openNotes(t, { server, directory })
+  await notes.update(NAME, doc => doc.attach(randomBytes(100)))
+  await notes.whenSynced()
+  await notes.close()
+  await replace(backend, { title: 'new' })
+
+  const reopened = await openNotes(t, { server, directory })
+  await reopened.whenSynced()
+  await eventually(() => titlesOf(reopened), ['new'])
+  await eventually(() => reopened.status, SYNCED)
+})
