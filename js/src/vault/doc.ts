@@ -124,7 +124,10 @@ export class VaultDoc extends SyncedDoc {
   ): Promise<SealedAttachment> {
     const { type } = checkOptions(options, ['type'])
     const blob = checkSize(checkContent(file))
-    if (this.reopener) return this.reopener.reopen((doc) => (doc as VaultDoc).attach(blob, { type }))
+    if (this.reopener) {
+      const attached = await this.reopener.reopen((doc) => doc.attach(blob, { type }))
+      return checkSealed(attached, this.#carrierId)
+    }
     const [key, carrier] = [newFileKey(), this.#writableCarrier]
     const mediaType = checkMediaType(type === undefined ? blob.type : checkString(type, 'type'))
     const storing = sealFile(blob, key).then(async (sealed) => {
