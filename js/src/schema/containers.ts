@@ -9,6 +9,7 @@ import type { Value } from '../types.js'
 import { reconcile } from './reconcile.js'
 import { declaredRules } from './records.js'
 import type { Behaviour } from './schema.js'
+import { rulesOfValue } from './varying.js'
 
 export function checkElements<Init>(
   element: Behaviour<unknown, Init, unknown>,
@@ -102,10 +103,11 @@ export function fillSequence<Init extends string | readonly unknown[]>(
 export function packRules<Init>(behaviour: Behaviour<unknown, Init, unknown>, input: Init): Uint8Array {
   const rules = new Map<string, string>()
   behaviour.addRules(input, '', rules)
-  const types = Array.from(rules, ([pattern, rule]) => [rule, pattern])
-  return pack(
-    behaviour.records === undefined ? types : [...types, ...declaredRules(behaviour, behaviour.records)],
-  )
+  const { records } = behaviour
+  const types = behaviour.varies
+    ? rulesOfValue(behaviour, input, records !== undefined)
+    : Array.from(rules, ([pattern, rule]) => [rule, pattern])
+  return pack(records === undefined ? types : [...types, ...declaredRules(behaviour, records, () => [input])])
 }
 
 /** The error for initial content in a container that a shape cannot name. */

@@ -25,7 +25,12 @@ export function putDeclared(
   const stored = map.get(key)
   const isOwnRecord = isRecord(field, input, records)
   const isOther = isOwnRecord && (stored === undefined || !isEqual(idOf(stored), idOf(input)))
-  if (isOther && stored !== undefined) deleteValue(engine, locator, declaredRules(field, records))
+  if (isOther && stored !== undefined)
+    deleteValue(
+      engine,
+      locator,
+      declaredRules(field, records, () => [stored]),
+    )
   if (isOther && field.intent === undefined) {
     field.replace(map, key, input)
     adopt(engine, locator, field, records)

@@ -17,6 +17,7 @@ import { adopt, putDeclared } from './declared.js'
 import { reconcile } from './reconcile.js'
 import { declaredRules } from './records.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Records, Schema } from './schema.js'
+import { checkDepth } from './varying.js'
 
 /** A plain value. Of concurrent writes, the latest wins. */
 export class ValueHandle<Type> extends Handle<Type> {
@@ -105,6 +106,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
     const { kind, behaviour } = this.field(key)
+    checkDepth(this, 1, behaviour, value, key)
     if (this.records === undefined && kind !== 'keyed' && behaviour.parts?.hasMovables === false) {
       // An object, record or list that has content is written as a whole, and needs no checked copy.
       const { bytes, hasContent } = packTyped(behaviour, value, key)
@@ -129,6 +131,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    */
   reconcile(value: ObjectInit<Of>): void {
     const { behaviour } = this.schema
+    checkDepth(this, 0, behaviour, value, 'value')
     reconcile(this.engine, this.locator, behaviour, behaviour.check(value, 'value'), this.records)
   }
 
@@ -154,8 +157,12 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   delete(key: keyof Of & string): void {
     const { behaviour } = this.field(key)
     withMoves(this, this.schema, () => {
-      if (this.records === undefined || !this.untyped.has(key)) this.untyped.delete(key)
-      else deleteValue(this.engine, below(this, key), declaredRules(behaviour, this.records))
+      if (this.records === undefined || !this.untyped.has(key)) {
+        this.untyped.delete(key)
+        return
+      }
+      const rules = declaredRules(behaviour, this.records, () => [this.untyped.get(key)])
+      deleteValue(this.engine, below(this, key), rules)
     })
   }
 
@@ -281,6 +288,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
   insert(index: number, value: InitOf<Element>): HandleOf<Element> {
+    checkDepth(this, 1, this.element.behaviour, value, 'value')
     const bytes = Packer.build((out) => {
       out.byte(Tag.Array).length(1)
       packPart(this.element.behaviour, value, out, 'value')
@@ -296,6 +304,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** Inserts many elements at once, which is faster than a call for each. */
   insertAll(index: number, values: readonly InitOf<Element>[]): void {
+    checkDepth(this, 0, this.schema.behaviour, values, 'values')
     const { bytes } = packTyped(this.schema.behaviour, values, 'values')
     editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
       insertTyped(this, this.element, index, bytes)
@@ -309,14 +318,20 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   override delete(index: number, count = 1): void {
     editUpTo(this, this.schema, checkIndex(index, 'index') + checkIndex(count, 'count'), () => {
-      if (this.records === undefined) super.delete(index, count)
-      else deleteElements(this, index, count, declaredRules(this.element.behaviour, this.records))
+      if (this.records === undefined) {
+        super.delete(index, count)
+        return
+      }
+      const length = Math.min(count, this.length - index)
+      const getElements = () => Array.from({ length }, (_, offset) => this.readElement(index + offset))
+      deleteElements(this, index, count, declaredRules(this.element.behaviour, this.records, getElements))
     })
   }
 
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly InitOf<Element>[]): void {
     const { behaviour } = this.schema
+    checkDepth(this, 0, behaviour, values, 'values')
     reconcile(this.engine, this.locator, behaviour, behaviour.check(values, 'values'), this.records)
   }
 
@@ -367,6 +382,7 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
 
   /** Creates a node with this data, by default after its siblings, and returns its id. */
   create(data: InitOf<Data>, parent: string | null = null, index?: number): string {
+    checkDepth(this, 1, this.dataSchema.behaviour, data, 'data')
     const { bytes } = packTyped(this.dataSchema.behaviour, data, 'data')
     return this.engine.transact(() => {
       const node = this.createNode(parent, index)

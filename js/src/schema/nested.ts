@@ -24,15 +24,18 @@ import {
   type ObjectContent,
   type ObjectInit,
 } from './handles.js'
+import { DescribedParts } from './parts.js'
 import {
   checkSchema,
   Schema,
+  type Behaviour,
   type ElementSchema,
   type HandleOf,
   type Infer,
   type InitOf,
   type MapSchema,
   type Parts,
+  type Records,
 } from './schema.js'
 
 /** The properties of an input that are not undefined. */
@@ -60,7 +63,7 @@ function checkEntries(
 const EMPTY_FLAG = 2
 
 /** Packs what precedes the entries of a map, and returns the position of the byte that says whether it is empty. */
-function beginMap(out: Packer, isRecord: boolean, count: number): number {
+export function beginMap(out: Packer, isRecord: boolean, count: number): number {
   const start = out.position
   out.byte(Tag.Map).byte(Number(isRecord)).byte(0).length(count)
   return start + EMPTY_FLAG
@@ -87,8 +90,17 @@ function asksForMoves({ behaviour }: Schema): boolean {
   return behaviour.isMovable === true || behaviour.parts?.hasMovables === true
 }
 
-function partsLike(part: Schema): Parts {
-  return { areAlike: true, hasMovables: asksForMoves(part), keys: ['*'], at: () => part.behaviour }
+function partsLike({ behaviour }: Schema): Parts {
+  return new DescribedParts({ areAlike: true, keys: ['*'], at: () => behaviour, fields: [behaviour] })
+}
+
+/** Like a spread of both, but it does not call the getters of a lazy schema. */
+function extend<Of extends Behaviour<unknown, unknown, unknown>>(behaviour: Of, changes: Partial<Of>): Of {
+  const properties = {
+    ...Object.getOwnPropertyDescriptors(behaviour),
+    ...Object.getOwnPropertyDescriptors(changes),
+  }
+  return Object.defineProperties({}, properties) as Of
 }
 
 /**
@@ -99,7 +111,7 @@ export function movable<Inner extends Schema<unknown, unknown, unknown, 'map' | 
   inner: Inner,
 ): Inner {
   const { kind, behaviour } = checkContainer(inner)
-  return new Schema(kind, { ...behaviour, isMovable: true }) as Inner
+  return new Schema(kind, extend(behaviour, { isMovable: true })) as Inner
 }
 
 /**
@@ -109,12 +121,14 @@ export function movable<Inner extends Schema<unknown, unknown, unknown, 'map' | 
  */
 export function declared<Root extends MapSchema>(root: Root): Root {
   const { kind, behaviour } = checkSchema(root, 'root', 'an object or record schema', ['map'])
-  const records = asksForMoves(root) ? 'movables' : 'maps'
-  return new Schema(kind, {
-    ...behaviour,
-    records,
-    open: (engine, address, outer) => behaviour.open(engine, address, outer ?? records),
-  }) as Root
+  const records = (): Records => (asksForMoves(root) ? 'movables' : 'maps')
+  const extended = extend(behaviour, {
+    get records() {
+      return records()
+    },
+    open: (engine, address, outer) => behaviour.open(engine, address, outer ?? records()),
+  })
+  return new Schema(kind, extended) as Root
 }
 
 /** A value under a key of a declared schema whose content counts once if several users create it alike, such as a daily checklist. */
@@ -122,7 +136,7 @@ export function template<Inner extends Schema<unknown, unknown, unknown, 'map' |
   inner: Inner,
 ): Inner {
   const { kind, behaviour } = checkContainer(inner)
-  return new Schema(kind, { ...behaviour, intent: 'template' }) as Inner
+  return new Schema(kind, extend(behaviour, { intent: 'template' })) as Inner
 }
 
 function checkContainer(inner: unknown): Schema {
@@ -156,12 +170,14 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
   const blank = Object.fromEntries<unknown>(inOrder.map(({ key }) => [key, undefined]))
   const schema: ObjectSchema<Of> = new Schema('map', {
     depth: 1 + Math.max(0, ...Array.from(all.values(), (field) => field.behaviour.depth)),
-    parts: {
+    varies: inOrder.some(({ behaviour }) => behaviour.varies),
+    parts: new DescribedParts({
       areAlike: false,
-      hasMovables: [...all.values()].some(asksForMoves),
       keys: [...all.keys()],
       at: (key) => all.get(key)?.behaviour,
-    },
+      fields: inOrder.map(({ behaviour }) => behaviour),
+    }),
+    fields: all,
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
@@ -237,6 +253,7 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
   const { behaviour } = checkSchema(entry, 'the entry')
   const schema: RecordSchema<Entry> = new Schema('map', {
     depth: 1 + behaviour.depth,
+    varies: behaviour.varies,
     parts: partsLike(entry),
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
@@ -305,8 +322,7 @@ export function optional<Inner extends MapSchema>(inner: Inner): OptionalSchema<
     'an object or record schema; for a plain value, use nullable',
     ['map'],
   )
-  return new Schema('keyed', {
-    ...behaviour,
+  const extended = extend(behaviour, {
     read: (stored, readPart) => (behaviour.accepts(stored) ? behaviour.read(stored, readPart) : undefined),
     pack: (input, out, name) => {
       const start = out.position
@@ -322,6 +338,7 @@ export function optional<Inner extends MapSchema>(inner: Inner): OptionalSchema<
       })
     },
   })
+  return new Schema('keyed', extended)
 }
 
 export type ListSchema<Element extends ElementSchema> = Schema<
@@ -341,6 +358,7 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
   )
   const schema: ListSchema<Element> = new Schema('list', {
     depth: 1 + behaviour.depth,
+    varies: behaviour.varies,
     parts: partsLike(element),
     accepts: Array.isArray,
     read: (stored, readPart = readAnew) =>
@@ -402,6 +420,7 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
   }
   const schema: TreeSchema<Data> = new Schema('keyed', {
     depth: 1 + behaviour.depth,
+    varies: behaviour.varies,
     hasNoRule: true,
     accepts,
     read: (stored, readPart = readAnew) =>

@@ -13,9 +13,13 @@ import { MapHandle } from '../handles/nested.js'
 import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
-import { declaredRules, idOf, isRecord, type Field } from './records.js'
-import type { Parts, Records } from './schema.js'
+import { below, partsOf, TOP, type Position } from './parts.js'
+import { declaredRules, idOf, isRecord, needsReconciling, type Field } from './records.js'
+import type { Parts, Records, Variants } from './schema.js'
 import { TrashedRecords } from './trashed.js'
+import { rulesOfValue } from './varying.js'
+
+type Entries = Record<string, unknown>
 
 /** A declared shape that takes nothing inside the value for a record, not even the rows of a tree. */
 const NO_RECORDS_INSIDE: Rules = [['movable', ''], ['declared'], ['placed']]
@@ -86,16 +90,6 @@ function matchElements(element: Field, inputs: unknown[], stored: unknown[]): un
   })
 }
 
-/** Where a part is within the value: its JSON pointer, and the pattern that selects it in a shape. */
-interface Position {
-  readonly pointer: string
-  readonly pattern: string
-}
-
-function below({ pointer, pattern }: Position, parts: Parts, key: string): Position {
-  return { pointer: pointer + segment(key), pattern: pattern + (parts.areAlike ? '/*' : segment(key)) }
-}
-
 /** What one reconciliation writes. */
 class Plan {
   readonly value: unknown
@@ -106,6 +100,7 @@ class Plan {
   /** The stored records that may move, by their schemas and identities. */
   readonly #records = new Map<Parts | undefined, Map<string, unknown>>()
   readonly #field: Field
+  readonly #stored: unknown
   readonly #declared: Records | undefined
   readonly #trashed: TrashedRecords | undefined
 
@@ -119,20 +114,23 @@ class Plan {
     this.#trashed = trashed
     this.#field = field
     this.#declared = declared
-    const top = { pointer: '', pattern: '' }
-    this.#findRecords(field, stored, top)
-    this.value = this.#storedForm(field, input, stored, top)
+    this.#stored = stored
+    this.#findRecords(field, stored, TOP)
+    this.value = this.#storedForm(field, input, stored, TOP)
   }
 
   /** The rules of the shape, each as its name and its pattern. */
   get rules(): Rules {
-    const types = Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
-    if (this.#declared !== undefined) return types.concat(declaredRules(this.#field, this.#declared))
+    const types = this.#field.varies
+      ? rulesOfValue(this.#field, this.value, this.#declared !== undefined)
+      : Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
+    if (this.#declared !== undefined)
+      return types.concat(declaredRules(this.#field, this.#declared, () => [this.#stored, this.value]))
     return types.concat(Array.from(this.#movablePatterns, (pattern) => ['movable', pattern]))
   }
 
   #findRecords(field: Field, stored: unknown, at: Position): void {
-    const { parts } = field
+    const parts = partsOf(field, stored)
     if (parts === undefined || !field.accepts(stored)) return
     if (!parts.hasMovables && this.#declared !== 'maps') return
     for (const [key, value] of Object.entries(stored as object)) {
@@ -166,19 +164,25 @@ class Plan {
   }
 
   #storedForm(field: Field, input: unknown, inPlace: unknown, at: Position, isElement = false): unknown {
-    const { parts } = field
+    const parts = partsOf(field, input)
     const mayMove = this.#mayMove(field, input, at, isElement)
     if (mayMove) this.#movablePatterns.add(at.pattern)
     const stored = mayMove ? this.#originOf(field, input, inPlace) : inPlace
     if (parts === undefined) {
       field.addRules(input, at.pattern, this.#types)
       const isUnchanged = stored !== undefined && isEqual(field.read(stored), field.read(input))
+      if (!isUnchanged) return input
       // The rule of a text, counter, flag or set would refuse a stored value of another type.
-      return isUnchanged && (field.accepts(stored) || !this.#types.has(at.pattern)) ? stored : input
+      const rule = this.#types.get(at.pattern)
+      const takesAnyType = rule === undefined || rule === 'atomic'
+      return takesAnyType || field.accepts(stored) ? stored : input
     }
     if (!Array.isArray(input)) {
       const deleted = mayMove && stored === undefined ? this.#trashed?.find(idOf(input)) : undefined
       const written = withoutUnwritten(field, input, deleted)
+      const variants = field.parts?.variants
+      if (variants !== undefined && variants.of(stored) !== parts)
+        return this.#otherVariant(variants, parts, written as Entries, stored, at)
       return this.#entries(parts, written as object, isPlainObject(stored) ? stored : undefined, at)
     }
     const element = parts.at('0')
@@ -187,6 +191,36 @@ class Plan {
     return input.map((value, index) =>
       this.#storedForm(element, value, matches[index], below(at, parts, String(index)), true),
     )
+  }
+
+  /** Another variant replaces the value. But in a declared document, Rust lets a record with an id stay the same record. */
+  #otherVariant(variants: Variants, parts: Parts, input: Entries, stored: unknown, at: Position): object {
+    const records = this.#declared
+    const id = idOf(input)
+    const isSameRecord = records !== undefined && id !== undefined && isEqual(id, idOf(stored))
+    if (!isSameRecord) return this.#entries(parts, input, undefined, at)
+
+    const oldParts = variants.of(stored)
+    const holdsRecords = (field: Field) => field.isMovable === true || needsReconciling(field, records)
+    // The old fields stay for a concurrent variant that has them. But hidden records could neither move nor go to the trash.
+    const kept = Object.entries(stored as Entries).filter(([key]) => {
+      const oldField = oldParts?.at(key)
+      return oldField === undefined || parts.at(key) !== undefined || !holdsRecords(oldField)
+    })
+    const old = { ...Object.fromEntries(kept), [variants.tag]: input[variants.tag] }
+    const continued = {}
+    for (const [key, value] of Object.entries(input)) {
+      const field = parts.at(key)
+      if (field === undefined) continue
+      const isShared = field.accepts(old[key]) && (oldParts === undefined || oldParts.at(key) !== undefined)
+      if (isShared || holdsRecords(field)) {
+        setEntry(continued, key, value)
+      } else {
+        // A text that two devices add with different variants would otherwise get the content of both.
+        this.replacements.push({ map: at.pointer, key, field, input: value, isNew: false })
+      }
+    }
+    return this.#entries(parts, continued, old, at)
   }
 
   #entries(parts: Parts, input: object, stored: object | undefined, at: Position): object {
@@ -216,8 +250,10 @@ class Plan {
 }
 
 /** Leaves out the defaults that the app has only read: `{ id: 1, owner: '' }` is `{ id: 1 }` if the deleted record has no owner. */
-function withoutUnwritten({ parts }: Field, input: unknown, deleted: unknown): unknown {
-  if (parts === undefined || !isPlainObject(input) || !isPlainObject(deleted)) return input
+function withoutUnwritten(owner: Field, input: unknown, deleted: unknown): unknown {
+  if (!isPlainObject(deleted) || !isPlainObject(input)) return input
+  const parts = partsOf(owner, input)
+  if (parts === undefined || parts !== partsOf(owner, deleted)) return input
   const entries = {}
   const old = new Map<string, unknown>(Object.entries(deleted))
   for (const [key, value] of Object.entries(input)) {

@@ -4,7 +4,9 @@ import { isPlainObject } from '../check.js'
 import { idFields } from '../generated/bindings.js'
 import type { Rules } from '../handles/deletion.js'
 import { segment } from '../handles/handle.js'
+import { partsOf } from './parts.js'
 import type { Behaviour, Records } from './schema.js'
+import { selectedIn } from './varying.js'
 
 export type Field = Behaviour<unknown, unknown, unknown>
 
@@ -21,12 +23,31 @@ export function isRecord(field: Field, value: unknown, records: Records | undefi
   return records === 'maps' ? idOf(value) !== undefined : field.isMovable === true
 }
 
-/** A field and all fields below it, each with its pattern. */
-function* fieldsIn(field: Field, pattern = ''): Generator<[Field, string]> {
+/**
+ * A field and all fields below it, each with its pattern. A recursive schema has no end, so a lazy field that has been entered
+ * before is entered again only where one of the values has content.
+ */
+function* fieldsIn(
+  field: Field,
+  values: readonly unknown[] = [],
+  pattern = '',
+  entered = new Set<Field>(),
+): Generator<[Field, string]> {
   yield [field, pattern]
-  for (const key of field.parts?.keys ?? []) {
-    const part = field.parts?.at(key)
-    if (part !== undefined) yield* fieldsIn(part, pattern + segment(key))
+  const { parts: own } = field
+  if (own === undefined) return
+  if (field.isLazy) {
+    if (entered.has(field) && values.length === 0) return
+    entered.add(field)
+  }
+  for (const parts of own.variants?.all ?? [own]) {
+    const fitting = values.filter((value) => partsOf(field, value) === parts)
+    for (const key of parts.keys) {
+      const part = parts.at(key)
+      if (part === undefined) continue
+      const inner = part.varies ? fitting.flatMap((value) => selectedIn(value, key)) : []
+      yield* fieldsIn(part, inner, pattern + segment(key), entered)
+    }
   }
 }
 
@@ -38,14 +59,22 @@ export function needsReconciling(field: Field, records: Records): boolean {
   })
 }
 
-/** The rules for a field of a declared schema. The `cards` of a board have `movable` for each element, and `declared`. */
-export function declaredRules(field: Field, records: Records): Rules {
+/**
+ * The rules for a field of a declared schema. The `cards` of a board have `movable` for each element, and `declared`. A field that
+ * varies gets the patterns for the values that the write concerns, and its intents are left to `rulesOfValue`.
+ */
+export function declaredRules(field: Field, records: Records, getValues: () => readonly unknown[]): Rules {
   const rules: Rules = []
-  for (const [{ isMovable, intent }, pattern] of fieldsIn(field)) {
-    if (isMovable) rules.push(['movable', pattern])
-    if (intent !== undefined) rules.push([intent, pattern])
+  const movables = new Set<string>()
+  for (const [{ isMovable, intent }, pattern] of fieldsIn(field, field.varies ? getValues() : [])) {
+    // Several variants may have the same pattern.
+    if (isMovable && !movables.has(pattern)) {
+      movables.add(pattern)
+      rules.push(['movable', pattern])
+    }
+    if (intent !== undefined && !field.varies) rules.push([intent, pattern])
   }
   // A declared shape without a movable pattern takes all maps for records, which is wrong if the schema has its own elsewhere.
-  if (records === 'maps' || rules.some(([rule]) => rule === 'movable')) rules.push(['declared'])
+  if (records === 'maps' || movables.size > 0) rules.push(['declared'])
   return [...rules, ['placed']]
 }

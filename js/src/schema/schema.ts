@@ -21,23 +21,41 @@ export interface Parts {
   readonly hasMovables: boolean
   /** The keys of the fields, or `*` if all are alike. */
   readonly keys: readonly string[]
-  at(key: string): Behaviour<unknown, unknown, unknown> | undefined
+  readonly at: (key: string) => Behaviour<unknown, unknown, unknown> | undefined
+  /** The schemas directly below. */
+  readonly fields: readonly Behaviour<unknown, unknown, unknown>[]
+  /** A union has no keys of its own, but those of the variant that it holds. */
+  readonly variants?: Variants | undefined
+}
+
+export interface Variants {
+  /** The key of the variant's name. */
+  readonly tag: string
+  readonly all: readonly Parts[]
+  /** The parts of a stored value's variant, if the schema knows that. */
+  of(value: unknown): Parts | undefined
 }
 
 /** What a type of field does. */
 export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
-  /** How many levels lie below the field. */
+  /** How many levels lie below the field, without those below a lazy schema. */
   readonly depth: number
+  /** Whether it is or contains a union or a lazy schema, so that its depth and its rules depend on the value. */
+  readonly varies?: boolean | undefined
+  /** A lazy schema has getters, which nothing may call while schemas are being defined. */
+  readonly isLazy?: boolean
   /** Whether several stored values can read as the same one, which a set could not tell apart. */
   readonly hasManyForms?: boolean
   /** Whether no rule of a shape can create this container. */
   readonly hasNoRule?: boolean
-  readonly isMovable?: boolean
+  readonly isMovable?: boolean | undefined
   /** What the app has asked for by name, because a declared document does not guess it. */
-  readonly intent?: 'template' | 'resettable'
+  readonly intent?: 'template' | 'resettable' | undefined
   /** Only the outermost field of a declared schema has this. Handles pass it on to those below them. */
-  readonly records?: Records
-  readonly parts?: Parts
+  readonly records?: Records | undefined
+  readonly parts?: Parts | undefined
+  /** The fields, if this is an object. */
+  readonly fields?: ReadonlyMap<string, Schema>
   /** Whether a stored value has this type. Its parts need not. */
   accepts(stored: unknown): boolean
   /** Converts a stored value, or `undefined`. Whatever has another type reads as empty. */
