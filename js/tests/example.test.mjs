@@ -203,6 +203,59 @@ test('two users write together, and without a server they search and edit notes 
   for (const page of users) await badge(page, 'Saved')
 })
 
+test('a picture that is pasted into another note outlives the first one', async t => {
+  const { users: [ada, bo] } = await startWithUsers(t, ['Ada', 'Bo'])
+  async function take(index, shortcut) {
+    await note(ada).locator('figure img').nth(index).click()
+    await note(ada).locator('.ProseMirror-selectednode').waitFor()
+    await ada.keyboard.press(shortcut)
+  }
+  async function pasteInto(title, widths) {
+    await choose(ada, title)
+    await append(ada, 'p', '')
+    await ada.keyboard.press('ControlOrMeta+v')
+    await showsPictures(ada, widths)
+  }
+
+  await write(ada, 'Album\n')
+  await addPicture(ada, 30)
+  await showsPictures(ada, [30])
+  await addPicture(ada, 40)
+  await showsPictures(ada, [30, 40])
+  await badge(ada, 'Saved')
+
+  // After a reload, only the first note has the file.
+  await take(0, 'ControlOrMeta+c')
+  await reloadOffline(ada)
+  await pasteInto('Trip to Lisbon', [30])
+
+  // Here the first note is gone before the paste.
+  await choose(ada, 'Album')
+  await showsPictures(ada, [30, 40])
+  await take(1, 'ControlOrMeta+x')
+  await showsPictures(ada, [30])
+  await answer(ada, 'Delete note', 'accept')
+  await ada.getByText('Choose a note').waitFor()
+  await pasteInto('Reading list', [40])
+
+  await ada.context().setOffline(false)
+  await badge(ada, 'Saved')
+  await lists(bo, SEEDED)
+  await choose(bo, 'Trip to Lisbon')
+  await showsPictures(bo, [30])
+  await choose(bo, 'Reading list')
+  await showsPictures(bo, [40])
+
+  // Without a file for the picture, the app says so instead of pasting a reference that would never load.
+  await ada.reload()
+  await choose(ada, 'Launch plan')
+  await append(ada, 'p', '')
+  const refusal = ada.waitForEvent('dialog').then(dialog => dialog.accept().then(() => dialog.message()))
+  await ada.keyboard.press('ControlOrMeta+v')
+  assert.match(await refusal, /A picture cannot be pasted/)
+  assert.equal(await note(ada).locator('figure').count(), 0)
+})
+
 // These share one start, which takes longer than each of them.
 test('two users with a small quota', async t => {
   const started = await startWithUsers(t, ['Ada', 'Bo'], { SYNC_QUOTA: 'notes/* bytes=200KB' })

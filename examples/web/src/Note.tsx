@@ -5,6 +5,7 @@ import { DragHandle } from '@tiptap/extension-drag-handle-react'
 import { Placeholder } from '@tiptap/extensions'
 import { EditorContent, useEditor } from '@tiptap/react'
 
+import { pictureClipboard } from './clipboard'
 import { extensions } from './extensions.mjs'
 import type { Notes } from './model'
 import { People } from './People'
@@ -19,6 +20,7 @@ export function Note({ notes, doc, user }: { notes: Notes; doc: SyncedDoc; user:
       ...extensions,
       Placeholder.configure({ placeholder: ({ pos }) => (pos === 0 ? 'Title' : 'Write something…') }),
       Picture.configure({ doc }),
+      pictureClipboard(notes, doc),
       Collaboration.configure({ text: doc.text('body'), presence: doc.presence }),
     ],
     editorProps: { attributes: { role: 'textbox', 'aria-label': 'Note', 'aria-multiline': 'true' } },

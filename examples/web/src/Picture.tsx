@@ -40,7 +40,7 @@ export const Picture = Node.create<{ doc?: SyncedDoc }>({
   group: 'block',
   draggable: true,
   addAttributes: () => ({ hash: asText('hash'), copy: asText('copy'), size: {}, type: {} }),
-  // A reference is valid only in its own note, so one that was copied from another is not pasted.
+  // A reference is valid only in its own note, so `clipboard.ts` renews a pasted one before it is parsed.
   parseHTML() {
     return [
       { tag: 'figure[hash]', getAttrs: ({ dataset }) => dataset.note === this.options.doc?.name && null },
