@@ -25,8 +25,10 @@ import os
 import pickle
 import random
 import reprlib
+import shutil
 import subprocess
 import sys
+import sysconfig
 import threading
 import traceback
 from binascii import a2b_base64, b2a_base64
@@ -98,7 +100,7 @@ def check(crdt: type, *options: str) -> None:
     """
     __tracebackhide__ = True  # pytest then shows the caller instead of this function
     module = crdt.__module__ if "." in crdt.__module__ else inspect.getfile(crdt)
-    program = os.environ.get("CRDT_FUZZ_BIN", "crdt-fuzz")
+    program = os.environ.get("CRDT_FUZZ_BIN") or _find_program()
     command = [program, "external", *options, "--", sys.executable, __file__, module, crdt.__qualname__]
     env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     try:
@@ -111,6 +113,12 @@ def check(crdt: type, *options: str) -> None:
         raise error(f"{law}{picture}{summary}{run.stderr[-10_000:]}".strip())
     print(run.stdout, end="")
     print(run.stderr[-10_000:], end="", file=sys.stderr)
+
+
+def _find_program() -> str:
+    # The wheel puts the program among Python's scripts, which are on PATH only if the virtual environment is activated.
+    folders = [*os.get_exec_path(), sysconfig.get_path("scripts")]
+    return shutil.which("crdt-fuzz", path=os.pathsep.join(folders)) or "crdt-fuzz"
 
 
 class _Mistake(Exception):
