@@ -1,0 +1,224 @@
+#!/usr/bin/env python3
+"""Builds the files of a release for this machine's platform. docs/installing.md describes them."""
+
+import argparse
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import zipfile
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+ADAPTERS = ROOT / "crdt/kit/adapters"
+TEMPLATES = ROOT / "dist/npm"
+
+# Rust's targets, and Node's names for their operating system and processor.
+PLATFORMS = {
+    "aarch64-apple-darwin": "darwin-arm64",
+    "aarch64-unknown-linux-gnu": "linux-arm64",
+    "x86_64-apple-darwin": "darwin-x64",
+    "x86_64-pc-windows-msvc": "win32-x64",
+    "x86_64-unknown-linux-gnu": "linux-x64",
+}
+
+# The file names under which the shells look for completions.
+COMPLETIONS = {
+    "bash": "sync-daemon",
+    "elvish": "sync-daemon.elv",
+    "fish": "sync-daemon.fish",
+    "powershell": "sync-daemon.ps1",
+    "zsh": "_sync-daemon",
+}
+
+
+class ReleaseError(Exception):
+    """The reason why there is no release."""
+
+
+@dataclass(frozen=True)
+class Release:
+    version: str
+    platform: str
+    profile: str
+    # The finished files. They reach the output folder only when all of them exist.
+    files: Path
+    # The folders that are packed into those files.
+    work: Path
+
+
+def find(program: str) -> str:
+    # On Windows, npm is a batch file, which starts only by its full name.
+    path = shutil.which(program)
+    if path is None:
+        raise ReleaseError(f"{program} is not on PATH; a release needs Rust, a C compiler and Node")
+    return path
+
+
+def run(*command: str | Path, cwd: Path = ROOT) -> str:
+    """Returns the command's standard output. Its errors and its progress go to the terminal."""
+    done = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, encoding="utf-8", errors="replace", check=False)
+    if done.returncode != 0:
+        # Some tools, such as tsc, print their errors to standard output.
+        print(done.stdout[-10_000:], end="", file=sys.stderr)
+        raise ReleaseError(f"`{' '.join(map(str, command))}` has failed with exit code {done.returncode}")
+    return done.stdout
+
+
+def step(title: str) -> None:
+    print(f"== {title}", flush=True)
+
+
+def read_version() -> str:
+    metadata = json.loads(run(find("cargo"), "metadata", "--format-version", "1", "--no-deps"))
+    version: str = next(crate["version"] for crate in metadata["packages"] if crate["name"] == "sync-daemon")
+    library = json.loads((ROOT / "js/package.json").read_bytes())
+    if library["version"] != version:
+        raise ReleaseError(f"Cargo.toml has version {version}, but js/package.json has {library['version']}")
+    return version
+
+
+def read_platform() -> str:
+    target = run(find("rustc"), "--print", "host-tuple").strip()
+    if target not in PLATFORMS:
+        raise ReleaseError(f"there are no packages for {target}, only for {', '.join(PLATFORMS)}")
+    return PLATFORMS[target]
+
+
+def new_package(release: Release, name: str, *files: Path) -> Path:
+    """Makes a folder with the licences and these files."""
+    folder = release.work / name
+    folder.mkdir()
+    for file in [*ROOT.glob("LICENSE-*"), *files]:
+        shutil.copy(file, folder)
+    return folder
+
+
+def npm_pack(release: Release, folder: Path) -> None:
+    run(find("npm"), "pack", "--loglevel", "warn", "--pack-destination", release.files, cwd=folder)
+
+
+def build_library(release: Release) -> None:
+    step("the npm package @sync-daemon/crdt")
+    run(find("npm"), "ci", "--include", "dev", "--no-audit", "--no-fund", cwd=ROOT / "js")
+    npm_pack(release, ROOT / "js")
+
+
+def build_daemon(release: Release) -> Path:
+    """Builds the daemon by itself, because in one command with the kit it would get the features of the tests."""
+    step("the daemon")
+    options = ["--locked", "--profile", release.profile, "--message-format", "json-render-diagnostics"]
+    output = run(find("cargo"), "build", "--package", "sync-daemon", "--bin", "sync-daemon", *options)
+    messages = map(json.loads, output.splitlines())
+    return next(Path(message["executable"]) for message in messages if message.get("executable"))
+
+
+def pack_archive(release: Release, daemon: Path) -> None:
+    step("the archive with the daemon")
+    folder = new_package(release, f"sync-daemon-{release.version}-{release.platform}", daemon)
+    completions = folder / "completions"
+    completions.mkdir()
+    for shell, name in COMPLETIONS.items():
+        script = run(daemon, "completions", shell)
+        (completions / name).write_bytes(script.encode())
+    run(daemon, "man", "--dir", folder / "man1")
+    kind = "zip" if release.platform.startswith("win32") else "gztar"
+    shutil.make_archive(str(release.files / folder.name), kind, release.work, folder.name)
+
+
+def build_wheel(release: Release) -> Path:
+    """Returns the program from the wheel, so that npm gets the same one without a second build."""
+    step("the wheel with crdt-fuzz")
+    # pip installs the version of maturin that pyproject.toml names. Under pip, maturin would tag the wheel for this machine only.
+    os.environ["MATURIN_PEP517_ARGS"] = f"--profile {release.profile} --compatibility pypi"
+    run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", release.files, ADAPTERS / "python")
+    [path] = release.files.glob("*.whl")
+    with zipfile.ZipFile(path) as wheel:
+        [member] = [name for name in wheel.namelist() if ".data/scripts/" in name]
+        program = Path(wheel.extract(member, release.work))
+    program.chmod(0o755)
+    return program
+
+
+def pack_for_npm(release: Release, program: Path, *extras: Path) -> None:
+    """Packs the program for this platform, and a launcher that depends on the packages of all platforms."""
+    name = program.stem
+    step(f"the npm packages of {name}")
+    template = json.loads((TEMPLATES / f"{name}.json").read_bytes())
+
+    system, processor = release.platform.split("-")
+    manifest = {
+        "name": f"@sync-daemon/{name}-{release.platform}",
+        "version": release.version,
+        "description": f"The program of the package {name} for {release.platform}",
+        "license": template["license"],
+        "os": [system],
+        "cpu": [processor],
+        # Yarn would otherwise keep the program in a zip file, where it cannot run.
+        "preferUnplugged": True,
+    }
+    if system == "linux":
+        manifest["libc"] = ["glibc"]
+    folder = new_package(release, f"{name}-program", program)
+    (folder / "package.json").write_text(json.dumps(manifest, indent=2))
+    npm_pack(release, folder)
+
+    programs = {f"@sync-daemon/{name}-{platform}": release.version for platform in PLATFORMS.values()}
+    manifest = {**template, "version": release.version, "optionalDependencies": programs}
+    folder = new_package(release, f"{name}-launcher", TEMPLATES / "launcher.mjs", *extras)
+    (folder / "package.json").write_text(json.dumps(manifest, indent=2))
+    npm_pack(release, folder)
+
+
+def write_checksums(folder: Path) -> None:
+    """Writes the format of `sha256sum`, with Unix line ends on every platform."""
+    lines = [f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in sorted(folder.iterdir())]
+    (folder / "SHA256SUMS").write_bytes("".join(lines).encode())
+
+
+def make_release(profile: str, out: Path) -> None:
+    # These checks come first, because the builds take a long time.
+    out.mkdir(parents=True, exist_ok=True)
+    if any(out.iterdir()):
+        raise ReleaseError(f"{out} is not empty; remove it, or name another folder with --out")
+    version = read_version()
+    platform = read_platform()
+    run(find("npm"), "--version")
+    run(sys.executable, "-m", "pip", "--version")
+
+    with tempfile.TemporaryDirectory() as files, tempfile.TemporaryDirectory() as work:
+        release = Release(version, platform, profile, Path(files), Path(work))
+        daemon = build_daemon(release)
+        pack_archive(release, daemon)
+        pack_for_npm(release, daemon)
+        fuzzer = build_wheel(release)
+        pack_for_npm(release, fuzzer, ADAPTERS / "javascript/crdt-fuzz.mjs")
+        build_library(release)
+        write_checksums(release.files)
+
+        step(f"the release is in {out}")
+        for file in sorted(release.files.iterdir()):
+            print(f"{file.stat().st_size:>12,}  {file.name}")
+            shutil.move(file, out)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--profile", default="release", help="Cargo's profile for the two programs (default: release)")
+    parser.add_argument("--out", type=Path, default=ROOT / "target/dist", help="a new or empty folder (default: target/dist)")
+    arguments = parser.parse_args()
+    # The builds run in several folders, and each would read a relative path in its own way.
+    if "CARGO_TARGET_DIR" in os.environ:
+        os.environ["CARGO_TARGET_DIR"] = os.path.abspath(os.environ["CARGO_TARGET_DIR"])
+    try:
+        make_release(arguments.profile, arguments.out)
+    except (ReleaseError, OSError) as error:
+        sys.exit(f"error: {error}")
+
+
+if __name__ == "__main__":
+    main()
