@@ -67,6 +67,22 @@ need_python_tools() {
     cp .ci/requirements.txt "$venv"
 }
 
+# Puts actionlint on PATH. Debian has no package of it, so it comes from conda-forge or is compiled with Go.
+need_actionlint() {
+    local version=1.7.12 folder
+    folder=$(dirname "$built")/actionlint-$version
+    PATH=$folder/bin:$PATH
+    if command -v actionlint >/dev/null; then
+        return
+    elif command -v micromamba >/dev/null; then
+        last 1 micromamba create -q -y -p "$folder" --override-channels -c conda-forge "actionlint=$version"
+    elif command -v go >/dev/null; then
+        GOBIN=$folder/bin last 1 go install "github.com/rhysd/actionlint/cmd/actionlint@v$version"
+    else
+        fail "a tool is missing: install actionlint, or micromamba or Go, with which this script installs it"
+    fi
+}
+
 need_rust_linters() {
     for c in rustfmt clippy; do
         cargo "${c/rust/}" --version >/dev/null 2>&1 || rustup component add "$c"
@@ -82,6 +98,7 @@ need_static_tools() {
     need jq
     need promtool prometheus
     need_python_tools
+    need_actionlint
     # Hocuspocus's SQLite extension has an addon, which is compiled against Node's headers.
     need make
     need g++
