@@ -45,6 +45,7 @@ class Release:
     version: str
     platform: str
     profile: str
+    for_registry: bool
     # The finished files. They reach the output folder only when all of them exist.
     files: Path
     # The folders that are packed into those files.
@@ -104,7 +105,7 @@ def npm_pack(release: Release, folder: Path) -> None:
 
 def build_library(release: Release) -> None:
     step("the npm package @sync-daemon/crdt")
-    run(find("npm"), "ci", "--include", "dev", "--no-audit", "--no-fund", cwd=ROOT / "js")
+    run(find("npm"), "ci", "--include", "dev", "--no-audit", "--no-fund", "--loglevel", "error", cwd=ROOT / "js")
     npm_pack(release, ROOT / "js")
 
 
@@ -144,6 +145,14 @@ def build_wheel(release: Release) -> Path:
     return program
 
 
+def launcher_dependencies(release: Release, name: str) -> dict[str, object]:
+    programs = {f"@sync-daemon/{name}-{platform}": release.version for platform in PLATFORMS.values()}
+    if release.for_registry:
+        return {"optionalDependencies": programs}
+    # npm asks the registry for optional dependencies, and `npm ci` fails if they are not there. It never asks for optional peers.
+    return {"peerDependencies": programs, "peerDependenciesMeta": {program: {"optional": True} for program in programs}}
+
+
 def pack_for_npm(release: Release, program: Path, *extras: Path) -> None:
     """Packs the program for this platform, and a launcher that depends on the packages of all platforms."""
     name = program.stem
@@ -167,8 +176,7 @@ def pack_for_npm(release: Release, program: Path, *extras: Path) -> None:
     (folder / "package.json").write_text(json.dumps(manifest, indent=2))
     npm_pack(release, folder)
 
-    programs = {f"@sync-daemon/{name}-{platform}": release.version for platform in PLATFORMS.values()}
-    manifest = {**template, "version": release.version, "optionalDependencies": programs}
+    manifest = {**template, "version": release.version, **launcher_dependencies(release, name)}
     folder = new_package(release, f"{name}-launcher", TEMPLATES / "launcher.mjs", *extras)
     (folder / "package.json").write_text(json.dumps(manifest, indent=2))
     npm_pack(release, folder)
@@ -180,7 +188,7 @@ def write_checksums(folder: Path) -> None:
     (folder / "SHA256SUMS").write_bytes("".join(lines).encode())
 
 
-def make_release(profile: str, out: Path) -> None:
+def make_release(profile: str, for_registry: bool, out: Path) -> None:
     # These checks come first, because the builds take a long time.
     out.mkdir(parents=True, exist_ok=True)
     if any(out.iterdir()):
@@ -191,7 +199,7 @@ def make_release(profile: str, out: Path) -> None:
     run(sys.executable, "-m", "pip", "--version")
 
     with tempfile.TemporaryDirectory() as files, tempfile.TemporaryDirectory() as work:
-        release = Release(version, platform, profile, Path(files), Path(work))
+        release = Release(version, platform, profile, for_registry, Path(files), Path(work))
         daemon = build_daemon(release)
         pack_archive(release, daemon)
         pack_for_npm(release, daemon)
@@ -210,12 +218,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--profile", default="release", help="Cargo's profile for the two programs (default: release)")
     parser.add_argument("--out", type=Path, default=ROOT / "target/dist", help="a new or empty folder (default: target/dist)")
+    parser.add_argument("--for-registry", action="store_true", help="let npm fetch the programs' packages from a registry")
     arguments = parser.parse_args()
     # The builds run in several folders, and each would read a relative path in its own way.
     if "CARGO_TARGET_DIR" in os.environ:
         os.environ["CARGO_TARGET_DIR"] = os.path.abspath(os.environ["CARGO_TARGET_DIR"])
     try:
-        make_release(arguments.profile, arguments.out)
+        make_release(arguments.profile, arguments.for_registry, arguments.out)
     except (ReleaseError, OSError) as error:
         sys.exit(f"error: {error}")
 

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { isatty } from 'node:tty'
 
 const require = createRequire(import.meta.url)
-const { name, version, optionalDependencies } = require('./package.json')
+const { name, version, optionalDependencies, peerDependencies } = require('./package.json')
 const platform = `${process.platform}-${process.arch}`
 const isWindows = process.platform === 'win32'
 
@@ -18,7 +18,8 @@ function fail(message) {
 
 function findProgram() {
   const carrier = `@sync-daemon/${name}-${platform}`
-  if (!Object.hasOwn(optionalDependencies, carrier)) fail(`there is no build for ${platform}. Install the program with Cargo instead.`)
+  const carriers = optionalDependencies ?? peerDependencies
+  if (!Object.hasOwn(carriers, carrier)) fail(`there is no build for ${platform}. Install the program with Cargo instead.`)
 
   let manifest
   try {
