@@ -1,6 +1,6 @@
 // Loads the WebAssembly module. Importing the package does not, so that a server can render a page that imports it.
 
-import { wrongType } from './check.js'
+import { isBuiltIn, isBytes, wrongType } from './check.js'
 import { joinStreams, unpackModule } from './embedded.js'
 import instantiate, { initSync } from './generated/bindings.js'
 
@@ -44,15 +44,15 @@ function currentAttempt(): Promise<void> {
 export async function initFrom(source: ModuleSource): Promise<void> {
   if (!isSource(source)) throw wrongType('source', 'a URL, bytes or a WebAssembly.Module', source)
   // An attempt with another source, or with none, may hang or be about to fail.
-  const given = source instanceof URL ? source.href : source
+  const given = isBuiltIn(source, 'URL') ? (source as URL).href : source
   if (given !== external) loading = undefined
   external = given
   await currentAttempt()
 }
 
 function isSource(source: unknown): boolean {
-  const classes = [URL, ArrayBuffer, Uint8Array, WebAssembly.Module]
-  return typeof source === 'string' || classes.some((type) => source instanceof type)
+  const classes = ['URL', 'ArrayBuffer', 'WebAssembly.Module']
+  return typeof source === 'string' || isBytes(source) || classes.some((name) => isBuiltIn(source, name))
 }
 
 async function load(): Promise<void> {
@@ -82,8 +82,8 @@ async function loadExternal(source: ModuleSource): Promise<void> {
 }
 
 async function compile(source: ModuleSource): Promise<WebAssembly.Module> {
-  if (source instanceof ArrayBuffer || source instanceof Uint8Array)
-    return WebAssembly.compile(new Uint8Array(source))
+  if (isBytes(source) || isBuiltIn(source, 'ArrayBuffer'))
+    return WebAssembly.compile(new Uint8Array(source as ArrayBuffer))
   if (typeof source !== 'string') return source
   const response = await fetch(source)
   if (!response.ok) throw new Error(`the server answers with the status ${String(response.status)}`)

@@ -1,5 +1,7 @@
 // Timers and loops for asynchronous work.
 
+import { crashError } from './crash.js'
+
 export type Timer = ReturnType<typeof setTimeout>
 
 /** Lets Node exit although this timer or channel is active. Browsers have no such method. */
@@ -30,7 +32,8 @@ export function coalesce(work: () => void): () => void {
     isScheduled = true
     queueMicrotask(() => {
       isScheduled = false
-      work()
+      // After a crash it would throw where nobody can catch it, and every status has the error already.
+      if (crashError() === undefined) work()
     })
   }
 }

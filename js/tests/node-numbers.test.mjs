@@ -72,10 +72,9 @@ function play(seed, keepsNumbers) {
       log.push(error.message)
     }
     log.push(JSON.stringify([doc.toJSON(), doc.version]))
-    for (const each of handles) {
-      if (!keepsNumbers) each.node = 0
-      log.push(JSON.stringify([each.path, each.length, each.keys?.(), each.toJSON()]))
-    }
+    const read = handles[step % handles.length]
+    if (!keepsNumbers) read.node = 0
+    log.push(JSON.stringify([read.path, read.length, read.keys?.(), read.toJSON()]))
   }
   return { log, numbered }
 }

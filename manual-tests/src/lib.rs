@@ -46,6 +46,7 @@ pages! {
     access: "docs/access.md",
     identity: "docs/identity.md",
     index: "docs/index.md",
+    installing: "docs/installing.md",
     javascript: "docs/javascript.md",
     javascript_bindings: "docs/javascript-bindings.md",
     javascript_loading: "docs/javascript-loading.md",

@@ -49,8 +49,8 @@ export class Hub {
     data.onAccountChange(() => {
       if (data.ended !== undefined) this.#close()
     })
-    // Another tab takes over the connections.
-    this.#lifetime.signal.addEventListener('abort', onCrash(this.#close.bind(this)))
+    const stopWatchingModule = onCrash(this.#closeAfterCrash.bind(this))
+    this.#lifetime.signal.addEventListener('abort', stopWatchingModule)
     watchPage(
       {
         onHide: data.saveBeforeExit.bind(data),
@@ -147,6 +147,13 @@ export class Hub {
     this.#scopes.clear()
     this.#lingering.clear()
     this.data.close()
+  }
+
+  /** Gives up the locks, so that another tab takes over the connections. */
+  #closeAfterCrash(): void {
+    // A scope that leaves an open link would call the module.
+    for (const link of [...this.#links.all]) link.close()
+    this.#close()
   }
 
   #resume(): boolean {
