@@ -226,7 +226,12 @@ export class Copy {
     replica.enter(epoch)
     let isApplied: boolean
     try {
-      isApplied = replica.load({ delta, isInBlocks: blocks !== undefined, note, outbox: outbox ? [outbox] : [] })
+      isApplied = replica.load({
+        delta,
+        isInBlocks: blocks !== undefined,
+        note,
+        outbox: outbox ? [outbox] : [],
+      })
     } catch (error) {
       this.#handleRefusal(error)
       return
