@@ -248,7 +248,7 @@ impl Trial {
         let stable = self.model.version().clone();
         self.both(|doc| doc.collect_garbage(&stable));
         // The next edit would do this, but no file says that it is due.
-        self.both(|doc| _ = doc.expire_tombstones());
+        self.both(Doc::expire_tombstones);
     }
 
     fn erase(&mut self) {
