@@ -26,7 +26,7 @@ function reachableFrom(roots) {
   const found = new Set(roots)
   for (const object of found) {
     for (const key in object) {
-      if (!['engine', 'nodeCell', 'raw', 'content', 'lateEdits'].includes(key) && isInstance(object[key])) found.add(object[key])
+      if (!['engine', 'locator', 'raw', 'content', 'lateEdits'].includes(key) && isInstance(object[key])) found.add(object[key])
     }
     for (const key of ['presence', 'trash']) {
       if (isInstance(object[key])) found.add(object[key])
