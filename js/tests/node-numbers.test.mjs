@@ -67,6 +67,7 @@ function play(seed, keepsNumbers) {
         undo.stopCapturing()
       }
     } catch (error) {
+      assert.ok(!(error instanceof WebAssembly.RuntimeError), error.stack)
       assert.notEqual(error.code, 'crashed', error.stack)
       assert.doesNotMatch(error.message, /is not a function/)
       log.push(error.message)
