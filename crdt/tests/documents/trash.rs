@@ -226,3 +226,30 @@ fn a_record_that_two_turn_into_another_variant_is_there_once() {
     let task = json!([{"type": "task", "id": 1, "done": false}]);
     assert_eq!(twice(&shape().tag("/*", "type"), &json!([{"type": "line", "id": 1}]), &task), task);
 }
+
+fn item(id: u32, children: &[Json]) -> Json {
+    json!({"id": id, "children": children})
+}
+
+#[test]
+fn records_come_back_in_another_arrangement() {
+    let rearranged = json!([item(2, &[]), item(1, &[item(3, &[])])]);
+    for earlier in [json!([]), json!([item(2, &[])])] {
+        let [mut doc, _] = devices(&json!({"items": [item(1, &[item(2, &[item(3, &[])])])]}));
+        set(&mut doc, 2, "/items", json!([]));
+        set(&mut doc, 3, "/items", earlier);
+        set(&mut doc, 4, "/items", rearranged.clone());
+        assert_eq!(json!(doc.value())["items"], rearranged);
+    }
+}
+
+#[test]
+fn a_pasted_record_keeps_its_new_children_beside_late_ones() {
+    let [mut a, mut b] = devices(&json!({"items": [item(1, &[item(2, &[])])]}));
+    set(&mut a, 2, "/items", json!([]));
+    set(&mut b, 2, "/items/0/children", json!([item(2, &[]), item(3, &[])]));
+    sync(&mut a, &mut b);
+    set(&mut a, 3, "/items", json!([item(1, &[item(4, &[]), item(2, &[item(5, &[])])])]));
+    let children = [item(4, &[]), item(2, &[item(5, &[])]), item(3, &[])];
+    assert_eq!(sync(&mut a, &mut b)["items"], json!([item(1, &children)]));
+}

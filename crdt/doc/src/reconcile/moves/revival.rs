@@ -10,8 +10,8 @@ use crate::matching::relocated::is_alike;
 use crate::state::State;
 use crate::state::nodes::{NodeIdx, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
-use crate::value::Value;
 use crate::value::convert::node::{Absent, Node};
+use crate::value::{Scalar, Value};
 
 /// Some deleted records, and those inside them.
 pub(super) struct TrashIndex {
@@ -154,15 +154,46 @@ fn keep_late_edits(state: &State, map: &Path, new: &mut Node, late: &DotRanges) 
     let Node::Map(entries, ..) = new else { return };
     for (key, stored) in state.view_at(map).entries() {
         let Some(field) = state.shown_path(map, &Name::from(key.as_str())) else { continue };
-        if !is_edited(state, &field, late) && !has_lost_record(state, &field, late) {
+        let departed = departed_records(state, &field, late);
+        if !is_edited(state, &field, late) && departed.is_empty() {
             continue;
         }
         match entries.get_mut(&key) {
             Some(inner) if stored.as_map().is_some() && !inner.is_indivisible() => {
                 keep_late_edits(state, &field, inner, late)
             }
-            _ => _ = entries.insert(key, Node::of_value(&stored)),
+            given => {
+                let mut kept = Node::of_value(&stored);
+                if let Some(given) = given {
+                    add_new_records(&mut kept, given, &departed);
+                }
+                entries.insert(key, kept);
+            }
         }
+    }
+}
+
+/// Adds the records that the app has put into its value since the cut. Those that have left the stored one stay away.
+fn add_new_records(kept: &mut Node, given: &Node, departed: &[Node]) {
+    match (kept, given) {
+        (Node::Map(entries, ..), Node::Map(given, ..)) => {
+            for (key, given) in given {
+                if let Some(entry) = entries.get_mut(key) {
+                    add_new_records(entry, given, departed);
+                }
+            }
+        }
+        (Node::List(items, _), Node::List(given, _)) => {
+            for (index, record) in given.iter().enumerate() {
+                let Some(id) = id_of(record) else { continue };
+                if let Some(item) = items.iter_mut().find(|item| id_of(item) == Some(id)) {
+                    add_new_records(item, record, departed);
+                } else if departed.iter().all(|other| id_of(other) != Some(id)) {
+                    items.insert(index.min(items.len()), record.clone());
+                }
+            }
+        }
+        _ => {}
     }
 }
 
@@ -176,13 +207,18 @@ fn is_edited(state: &State, path: &Path, events: &DotRanges) -> bool {
     is_written || guests.into_iter().any(|guest| is_edited(state, &nodes.path(guest), events))
 }
 
-/// Whether some events have moved a record out of a container, which leaves no trace there.
-fn has_lost_record(state: &State, path: &Path, events: &DotRanges) -> bool {
+/// The records that some events have moved out of a container, which leaves no trace there.
+fn departed_records(state: &State, path: &Path, events: &DotRanges) -> Vec<Node> {
     let nodes = state.nodes();
     let container = nodes.number_at(path);
-    let slots = |record| nodes.reserved_slots(record).into_iter().chain([nodes.home_of(record)]);
-    let mut former = nodes.moved_by(events).into_iter().flat_map(slots);
-    former.any(|slot| nodes.shown_upwards(slot.parent).any(|above| Some(above) == container))
+    let mut departed = Vec::new();
+    for record in nodes.moved_by(events) {
+        let mut former = nodes.reserved_slots(record).into_iter().chain([nodes.home_of(record)]);
+        if former.any(|slot| nodes.shown_upwards(slot.parent).any(|above| Some(above) == container)) {
+            departed.push(Node::of_value(&nodes.view(record).value().unwrap_or(Scalar::Null.into())));
+        }
+    }
+    departed
 }
 
 /// Moves `original` to the place of `copy`, and deletes that. Returns `None` if it cannot go there.
