@@ -7,15 +7,13 @@ pub use crdt_core::internal::{apply_as_peer, sorted};
 pub use crdt_doc::internal::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumber, ShownNode};
 #[cfg(feature = "serde")]
 #[doc(no_inline)]
-pub use crdt_doc::internal::{
-    ID_FIELDS, Passage, block_id, diff_lines, find_copied, is_other_record, match_passages,
-};
+pub use crdt_doc::internal::{ID_FIELDS, Passage, block_id, diff_lines, is_other_record, match_passages};
 #[cfg(feature = "json")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{Outline, Runs, Splice};
+#[cfg(feature = "yjs")]
+#[doc(no_inline)]
+pub use crdt_interop::internal::edit;
 #[cfg(feature = "automerge")]
 #[doc(no_inline)]
 pub use crdt_interop::internal::with_formatting;
-#[cfg(feature = "yjs")]
-#[doc(no_inline)]
-pub use crdt_interop::internal::{Branch, edit};

@@ -1,4 +1,4 @@
-// A slow backend rewrites random paragraphs and records on the version that it has read, while two editors type.
+// A slow backend rewrites random paragraphs and records on the version that it has read, while two editors type and correct words.
 import './editors/environment.mjs'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -47,6 +47,8 @@ const KINDS = {
 class Writer {
   /** The labels of the blocks and cards that it has deleted. */
   deleted = new Set()
+  /** All words that it or an editor has written. */
+  words = new Set()
   #random
   #kind
   #count = 0
@@ -57,7 +59,9 @@ class Writer {
   }
 
   word() {
-    return `${Array.from(this.#random.bytes(7), byte => String.fromCharCode(97 + (byte % 26))).join('')}.`
+    const word = `${Array.from(this.#random.bytes(7), byte => String.fromCharCode(97 + (byte % 26))).join('')}.`
+    this.words.add(word)
+    return word
   }
 
   #line(letter) {
@@ -147,6 +151,15 @@ function type(random, app, token) {
   return { token, label: labelOf(line), before: words.slice(0, nth + 1), after: words.slice(nth + 1) }
 }
 
+/** Replaces a word of the page. Half of the time, it is one that the writer has replaced or deleted, if there is one. */
+function correct(random, app, written, word) {
+  const words = app.lines.join(' ').match(WORD)
+  const contested = words.filter(old => !written.includes(old))
+  const old = random.pick(contested.length > 0 && random.oneIn(2) ? contested : words)
+  app.retype(old.slice(0, -1), word.slice(0, -1))
+  return { old, word, isContested: contested.includes(old) }
+}
+
 function assertInPlace({ token, label, before, after }, lines) {
   assert.deepEqual(lines.filter(line => line.includes(token)).map(labelOf), [label], `${token} is not once in ${label}:\n${lines.join('\n')}`)
   const line = lines.find(line => line.includes(token))
@@ -174,25 +187,60 @@ for (const [title, kind] of Object.entries(KINDS)) {
         const { json, etag } = await remote.read({ view: 'rich', keep: random.oneIn(2) })
         const [blocks, cards] = [kind.form.parse(json.body), json.cards.map(plain)]
         const patch = writer.change(blocks, cards)
+        const hasDeleted = patch.some(({ op }) => op === 'remove')
+        const written = [...blocks.map(textOf), ...cards.map(({ notes }) => notes)]
+
+        // The daemon cannot see a correction that is still offline, so this one arrives before the write.
+        const correction = correct(random, apps[0], written.join(' '), writer.word())
+        for (const app of apps) await app.sync()
 
         // Some of the typing arrives before the write, and some after it.
+        const arrived = []
         for (let left = 2 + random.below(5); left > 0; left--) {
           const app = random.pick(apps)
           typed.push(type(random, app, `<${typed.length}>`))
-          if (random.oneIn(2)) await app.push()
+          if (random.oneIn(2)) continue
+          await app.push()
+          arrived.push(typed.at(-1).token)
         }
         const isPatch = kind.form === TREE && random.oneIn(2)
-        const write = () => (isPatch ? remote.patch(patch, { ...query, base: etag }) : remote.put({ body: kind.form.format(blocks), cards }, { ...query, base: etag }))
-        await write()
-        if (random.oneIn(3)) await write()
+        const request = isPatch ? ['PATCH', patch] : ['PUT', { body: kind.form.format(blocks), cards }]
+        const write = conflicts => remote.request(request[0], { ...query, base: etag, conflicts }, request[1])
+        const before = await remote.read()
+        const answer = await write('refuse')
+        const isRefused = answer.status === 409
+        if (correction.isContested) assert.ok(isRefused, `both sides have changed ${correction.old}`)
+        if (isRefused) {
+          assert.equal((await remote.read()).etag, before.etag)
+          assert.deepEqual((await write('skip')).json.conflicts, answer.json.conflicts)
+          const startsBlock = kind.form === MARKERS && patch.some(({ op }) => op === 'add')
+          const mayConflict = correction.isContested || hasDeleted || startsBlock
+          assert.ok(mayConflict, JSON.stringify(answer.json))
+        } else {
+          assert.equal(answer.status, 200)
+        }
+        if (random.oneIn(3)) await write(isRefused ? 'skip' : 'refuse')
         for (const app of [...apps, apps[0]]) await app.sync()
 
         const lines = linesOf(apps[0])
         assert.deepEqual(linesOf(apps[1]), lines)
         for (const place of typed.filter(({ label }) => !writer.deleted.has(label))) assertInPlace(place, lines)
+        const page = lines.join('\n')
+        for (const text of [correction.word, ...arrived]) assert.equal(page.split(text).length, 2, `${text} is not once in\n${page}`)
+        for (const word of page.match(/[a-z]+/g)) assert.ok(writer.words.has(`${word}.`), `nobody has written ${word}`)
+
         const withoutTyping = lines => lines.map(line => line.replace(TOKEN, '')).filter(line => line !== '')
-        assert.deepEqual(withoutTyping(lines), withoutTyping([...blocks.map(textOf), ...cards.map(({ notes }) => notes)]))
-        assert.deepEqual(apps[0].cards.map(({ title }) => title), cards.map(({ title }) => title))
+        const expected = withoutTyping(written.map(line => line.replace(correction.old, correction.word)))
+        if (!isRefused) {
+          assert.deepEqual(withoutTyping(lines), expected)
+          assert.deepEqual(apps[0].cards.map(({ title }) => title), cards.map(({ title }) => title))
+        } else if (!hasDeleted) {
+          const label = labelOf(lines.find(line => line.includes(correction.word)))
+          // In automerge's single text, a new paragraph beside the word can be part of the same change.
+          const skipped = answer.json.conflicts.flatMap(({ written }) => written.match(/P\d+/g) ?? [])
+          const others = lines => lines.filter(line => ![label, ...skipped].includes(labelOf(line)))
+          assert.deepEqual(others(withoutTyping(lines)), others(expected))
+        }
 
         // What was typed in a deleted paragraph may stay, and the writer removes it.
         const now = await remote.read()

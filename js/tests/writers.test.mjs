@@ -1,7 +1,9 @@
 // A backend writes rich text over HTTP, and real editors show the result.
 import './editors/environment.mjs'
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
 import * as Automerge from '@automerge/automerge'
 import { Doc } from '@sync-daemon/crdt'
 import { TextSelection } from 'prosemirror-state'
@@ -171,4 +173,40 @@ test('a command that edits another block stays there, although a writer has just
   await app.pull()
   app.typeAfter('Three', '!')
   assert.deepEqual(app.lines, ['Two', 'Three!'])
+})
+
+const item = (...content) => node('listItem', null, ...content)
+const list = (...items) => node('bulletList', null, ...items)
+
+for (const [name] of TREES) {
+  test(`text among blocks and blocks in text are refused with their path in ${name}`, async t => {
+    const quote = (...content) => node('blockquote', null, ...content)
+    const remote = await start(t, name, { body: page(list(item(p('Milk'))), quote(p('Hello'))) })
+    const mistakes = {
+      '/body/content/0/content/1': list(item(p('Milk')), item('Flour')),
+      '/body/content/0/content/0': list(item('Milk', list(item(p('Oat'))))),
+      '/body/content/0/content/0/content/0': list(item(p(p('Milk')))),
+      '/body/content/0/content/0/content/1': list(item(p('Milk'), quote('Hello'))),
+      '/body/content/0': list(item(p('Milk')), 'Flour'),
+    }
+    for (const [path, block] of Object.entries(mistakes)) {
+      await assertRefused(remote, ['PUT', { view: 'rich' }, { body: page(block) }], new RegExp(`"${path}"`))
+    }
+    const patch = [{ op: 'add', path: '/body/content/0/content/-', value: item('Flour') }]
+    await assertRefused(remote, ['PATCH', { view: 'rich' }, patch], /"\/body\/content\/0\/content\/1".*a listItem holds blocks/)
+  })
+}
+
+test('writing back what was read repairs a page whose paragraphs are stored as inline nodes', async t => {
+  const remote = new Remote(await Daemon.start(t), 'page')
+  await remote.upload(gunzipSync(readFileSync(new URL('fixtures/blocks-in-text/document.bin.gz', import.meta.url))))
+  const app = await DocApp.open(t, remote)
+  assert.ok(!app.lines.includes('Budget'))
+
+  const { json } = await remote.read()
+  await remote.put(json)
+  await app.pull()
+  assert.deepEqual(app.lines, ['Agenda', 'Budget', 'Hiring', 'Shopping', 'Milk'])
+  assert.deepEqual((await remote.read()).json, json)
+  assert.equal((await remote.put(json)).json.outcome, 'unchanged')
 })

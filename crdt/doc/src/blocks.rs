@@ -86,6 +86,12 @@ impl Doc {
         View::of(self, pointer).map(json::of_text)
     }
 
+    /// Whether a rich text has blocks that are stored as inline nodes. Writing its own JSON repairs it.
+    #[doc(hidden)]
+    pub fn has_blocks_in_text(&self, pointer: &str) -> bool {
+        View::of(self, pointer).is_some_and(json::has_blocks_in_text)
+    }
+
     /// Gives a rich text that was never written its first content, and returns whether it did. Any number of replicas
     /// can do so without having synced, and equal content appears once. It is not an edit of this replica, and cannot
     /// be undone.
@@ -159,8 +165,8 @@ impl TextMut<'_> {
     /// characters that the two have in common stay, so that cursors and concurrent edits do too. A block with an
     /// attribute such as `id` continues the one with the same id, whatever its text is.
     ///
-    /// There is no schema here. A node holds inline content if it has a text, if it is a `paragraph` or `heading`, or if
-    /// another node of its type does so. All marks but `link` grow at their end.
+    /// There is no schema here. A node holds inline content if it has a text, or if it is a `paragraph` or `heading`.
+    /// So does one of a type that has text elsewhere and blocks nowhere. All marks but `link` grow at their end.
     ///
     /// # Errors
     /// See [`BlocksError`]; the text is then unchanged.

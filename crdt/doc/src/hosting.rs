@@ -17,12 +17,10 @@ use crate::value::Value;
 pub use crate::api::doc::lineage::Lineage;
 pub use crate::api::read::rich::Formatter;
 pub use crate::encoding::runs::{with_runs, without_runs};
+#[cfg(feature = "serde")]
+pub use crate::matching::elements::{Passage, is_other_record, match_passages};
 pub use crate::matching::ids::{ID_FIELDS, block_id};
 pub use crate::matching::text::diff_lines;
-#[cfg(feature = "serde")]
-pub use crate::matching::{
-    copies::find_copied, elements::Passage, elements::is_other_record, elements::match_passages,
-};
 pub use bulk::{freed_bytes, live_bytes};
 pub use savepoint::Savepoint;
 

@@ -3,8 +3,6 @@
 //! An id decides (`ids`). Without one, the content does (`likeness`), and each search names its thresholds at the top of
 //! its file. The answer to a wrong match is a declared key, and not another guess.
 
-#[cfg(feature = "serde")]
-pub(crate) mod copies;
 pub(crate) mod diff;
 #[cfg(feature = "serde")]
 pub(crate) mod elements;

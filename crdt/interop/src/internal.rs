@@ -5,4 +5,4 @@
 pub use crate::automerge::with_formatting;
 #[cfg(feature = "yjs")]
 #[doc(no_inline)]
-pub use crate::yjs::{Branch, edit};
+pub use crate::yjs::edit;

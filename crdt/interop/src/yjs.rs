@@ -55,7 +55,7 @@ pub use mask::Masked;
 pub use message::{Awareness, Hocuspocus, Message};
 use update::{Blocks, Update};
 #[doc(hidden)]
-pub use view::{Branch, edit};
+pub use view::edit;
 
 const FORMAT: u8 = 1;
 

@@ -519,3 +519,21 @@ proptest! {
         prop_assert_eq!(letters_in(&doc.blocks("body").unwrap()), letters_in(&document));
     }
 }
+
+#[test]
+fn an_item_with_bare_text_leaves_the_other_items_alone() {
+    let bare = node("item", [json!({"type": "text", "text": "Flour"})]);
+    let good = node("doc", [list(&["Budget"]), p("Shopping"), list(&["Milk"])]);
+    let mut malformed = good.clone();
+    malformed["content"][2]["content"].as_array_mut().unwrap().push(bare);
+
+    let mut doc = Doc::new(ReplicaId::from_u128(1));
+    for (content, text) in
+        [(malformed, "\nBudget\nShopping\nMilk\nFlour"), (good, "\nBudget\nShopping\nMilk")]
+    {
+        doc.transact(0, |tx| tx.text("body").set_blocks(&content)).unwrap();
+        assert_eq!(doc.blocks("body"), Some(content));
+        assert_eq!(doc.get("/body"), Some(text.into()));
+        assert!(!doc.has_blocks_in_text("body"));
+    }
+}

@@ -95,6 +95,11 @@ class App {
     this.view.dispatch(this.view.state.tr.insertText(typed, locate(this.view.state.doc, text).to))
   }
 
+  retype(text, typed) {
+    const { from, to } = locate(this.view.state.doc, text)
+    this.view.dispatch(this.view.state.tr.insertText(typed, from, to))
+  }
+
   async push() {
     await this.remote.upload(this.save())
   }

@@ -16,6 +16,9 @@ use super::schema::Schema;
 use super::tree::{ROOT, Source, Tree};
 use super::view::View;
 
+/// The types that hold inline content in every schema.
+const TEXTBLOCKS: [&str; 3] = ["paragraph", "heading", placeholders::TEXTBLOCK];
+
 pub(super) fn of_text(view: View<'_>) -> Json {
     let outline = Outline::of(view);
     let layout = outline.layout(view, &outline.sections().numbers());
@@ -47,17 +50,35 @@ pub(super) fn to_edit(document: &Json, outline: &Outline) -> Result<Edit, Blocks
     if document[ATTRS].as_object().is_some_and(|attrs| attrs.values().any(|value| !value.is_null())) {
         return Err(invalid("the attributes of the top node cannot be stored"));
     }
-    let textblocks = outline.text_types().chain(["paragraph", "heading", placeholders::TEXTBLOCK]).collect();
-    let mut rows = Rows { textblocks, opened: Vec::new(), all: Vec::new(), schema: Schema::default() };
+    let mut rows = Rows { textblocks: outline.text_types().chain(TEXTBLOCKS).collect(), ..Rows::default() };
     let blocks = list_in(document, CONTENT)?;
-    blocks.iter().try_for_each(|block| rows.survey(block, 0))?;
+    for block in blocks {
+        rows.survey(block, 0)?;
+    }
     blocks.iter().try_for_each(|block| rows.add(block, 0))?;
     Edit::new(0..outline.row_count(), rows.all, rows.schema)
 }
 
+/// Whether writing the JSON of a text would change it. Earlier releases have stored blocks as inline nodes if another
+/// block of their parent's type had text. The JSON of such a text is right, but editors cannot show it.
+pub(super) fn has_blocks_in_text(view: View<'_>) -> bool {
+    let outline = Outline::of(view);
+    let Ok(edit) = to_edit(&of_text(view), &outline) else { return false };
+    let wanted = edit.rows.iter().filter_map(|row| row.node.as_deref()).map(Node::kind);
+    let stored = outline.row_types().map(|kind| if kind.is_empty() { "paragraph" } else { kind });
+    !stored.eq(wanted)
+}
+
+fn has_text(content: &[Json]) -> bool {
+    content.iter().any(|child| child[TYPE] == "text")
+}
+
+#[derive(Default)]
 struct Rows<'a> {
-    /// The types whose content is inline.
+    /// The types of which some node has text.
     textblocks: SortedSet<&'a str>,
+    /// The types of which some node has a paragraph or a heading below it, and no text of its own.
+    containers: SortedSet<&'a str>,
     /// The containers that start with the next row.
     opened: Vec<Arc<Node>>,
     all: Vec<GivenRow>,
@@ -65,8 +86,8 @@ struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    /// Checks a node, and notes which types hold text.
-    fn survey(&mut self, node: &'a Json, depth: usize) -> Result<(), BlocksError> {
+    /// Checks a node, and notes which types hold text or blocks. Returns whether it is certainly a block.
+    fn survey(&mut self, node: &'a Json, depth: usize) -> Result<bool, BlocksError> {
         let kind = type_of(node)?;
         if depth == 0 && kind == "text" {
             return Err(invalid("text must be inside a block, such as a paragraph"));
@@ -76,15 +97,27 @@ impl<'a> Rows<'a> {
         if depth > MAX_PARENTS + 1 {
             return Err(BlocksError::TooDeep);
         }
-        for child in list_in(node, CONTENT)? {
-            self.textblocks.extend((child[TYPE] == "text").then_some(kind));
-            self.survey(child, depth + 1)?;
+        let content = list_in(node, CONTENT)?;
+        let mut has_blocks = false;
+        for child in content {
+            has_blocks |= self.survey(child, depth + 1)?;
         }
-        Ok(())
+        if TEXTBLOCKS.contains(&kind) {
+            return Ok(true);
+        }
+        if has_text(content) {
+            self.textblocks.insert(kind);
+        } else if has_blocks {
+            self.containers.insert(kind);
+        }
+        Ok(has_blocks)
     }
 
     fn add(&mut self, node: &Json, depth: usize) -> Result<(), BlocksError> {
-        let (content, is_textblock) = (list_in(node, CONTENT)?, self.textblocks.contains(type_of(node)?));
+        let (kind, content) = (type_of(node)?, list_in(node, CONTENT)?);
+        // One list item with bare text must not turn the blocks of all other items into inline nodes.
+        let is_textblock =
+            has_text(content) || self.textblocks.contains(kind) && !self.containers.contains(kind);
         let present = [TYPE, ATTRS, MARKS].into_iter().filter(|field| !node[field].is_null());
         let mut markup: Map<String, Json> =
             present.map(|field| (field.to_owned(), node[field].clone())).collect();

@@ -358,6 +358,10 @@ impl Outline {
         (0..self.rows.len()).filter(has_text).filter_map(|row| Some(self.rows[row].nodes.last()?.kind()))
     }
 
+    pub(super) fn row_types(&self) -> impl Iterator<Item = &str> {
+        self.rows.iter().filter_map(|row| Some(row.nodes.last()?.kind()))
+    }
+
     pub(super) fn row_count(&self) -> usize {
         self.rows.len()
     }

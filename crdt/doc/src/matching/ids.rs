@@ -13,13 +13,6 @@ pub(crate) const WEAK_ID_FIELD: &str = "key";
 /// The attributes in which editors keep the id of a block.
 pub(crate) const BLOCK_ID_ATTRIBUTES: [&str; 6] = ["id", "uid", "uuid", "blockId", "block_id", "data-id"];
 
-/// The fields by which a copy of a block or a record is recognized. `ID` and `Id` count as its content.
-#[cfg(feature = "serde")]
-pub(super) fn copy_id_fields() -> impl Iterator<Item = &'static str> {
-    let of_records = ID_FIELDS.into_iter().filter(|field| !matches!(*field, "ID" | "Id"));
-    BLOCK_ID_ATTRIBUTES.into_iter().chain(of_records)
-}
-
 /// The id in the `attrs` of a block.
 pub fn block_id(block: &Value) -> Option<&Value> {
     let attrs = block.as_map()?.get("attrs")?.as_map()?;

@@ -199,7 +199,7 @@ pub(crate) fn words(string: &str) -> SortedSet<u64> {
     split_words(string).map(hash).collect()
 }
 
-pub(super) fn split_words(string: &str) -> impl Iterator<Item = &str> {
+fn split_words(string: &str) -> impl Iterator<Item = &str> {
     let runs = string.split(|c: char| !c.is_alphanumeric());
     runs.flat_map(|run| run.split_inclusive(|c| c >= FIRST_UNSPACED))
 }

@@ -4,7 +4,6 @@
 //! once the items that it refers to are. The algorithm is YATA (Nicolaescu and others, 2016), as implemented
 //! in Yjs 13.
 
-mod branches;
 mod compare;
 pub mod edit;
 mod hidden;
@@ -20,8 +19,6 @@ use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, ReplicaId};
 use crdt_doc::Value;
-
-pub use branches::Branch;
 
 use super::YjsDoc;
 use super::block::{Block, Content, Kind, Parent, skip, units};
@@ -78,17 +75,11 @@ const MORE_STEPS: usize = 1 << 22;
 impl<'a> View<'a> {
     /// `None` when so many stand at one place that it takes too long.
     pub(super) fn of(doc: &'a YjsDoc) -> Option<Self> {
-        View::with_cuts(doc, Vec::new())
-    }
-
-    /// Like [`of`](Self::of), and a piece ends at each of these events.
-    fn with_cuts(doc: &'a YjsDoc, more: Vec<Dot>) -> Option<Self> {
         let before = |dot: Dot| Dot::new(dot.replica, dot.seq - 1);
         let blocks = doc.written.values().flatten();
         let named = blocks.flat_map(|block| block.origin.into_iter().chain(block.right.map(before)));
         let ends = |span: crdt_core::Span| [span.after, span.to].map(|seq| Dot::new(span.replica, seq));
-        let cuts: SortedSet<Dot> =
-            named.chain(doc.deleted.iter_ranges().flat_map(ends)).chain(more).collect();
+        let cuts: SortedSet<Dot> = named.chain(doc.deleted.iter_ranges().flat_map(ends)).collect();
         let (mut pieces, mut clients) = (Vec::new(), Vec::new());
         for (client, blocks) in &doc.written {
             let start = pieces.len();

@@ -8,6 +8,7 @@ use crdt::sync::OpenError;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde::Serialize;
+use sync_daemon_services::internal::content::json::Conflict;
 use sync_daemon_store::internal::error::PeerError;
 
 use super::request::accepted_types;
@@ -26,11 +27,17 @@ pub(crate) struct Problem {
     /// A stable name for programs. `docs/reference/backend.md` lists them all.
     code: &'static str,
     detail: String,
+    /// The places in which a write with a base conflicts with the document.
+    conflicts: Vec<Conflict>,
 }
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, code: &'static str, detail: impl std::fmt::Display) -> Self {
-        Problem { status, code, detail: shorten(detail.to_string().trim_end()) }
+        Problem { status, code, detail: shorten(detail.to_string().trim_end()), conflicts: Vec::new() }
+    }
+
+    pub(super) fn with_conflicts(self, conflicts: &[Conflict]) -> Self {
+        Problem { conflicts: conflicts.to_vec(), ..self }
     }
 
     /// The problem of a query parameter that is not what is `expected`.
@@ -52,7 +59,7 @@ impl Problem {
             status if status.is_server_error() => "internal_error",
             _ => "invalid_request",
         };
-        Problem { status, code, detail: detail.trim_end().to_owned() }
+        Problem { status, code, detail: detail.trim_end().to_owned(), conflicts: Vec::new() }
     }
 
     /// The problem that an error response reports.
@@ -74,10 +81,13 @@ impl Problem {
             status: u16,
             code: &'a str,
             detail: &'a str,
+            #[serde(skip_serializing_if = "<[_]>::is_empty")]
+            conflicts: &'a [Conflict],
         }
-        let Problem { status, code, detail } = self;
+        let Problem { status, code, detail, conflicts } = self;
         let title = status.canonical_reason().unwrap_or_default();
-        let details = Details { r#type: "about:blank", title, status: status.as_u16(), code, detail };
+        let details =
+            Details { r#type: "about:blank", title, status: status.as_u16(), code, detail, conflicts };
         serde_json::to_vec(&details).unwrap_or_default()
     }
 }

@@ -61,6 +61,7 @@ pub(super) const ROUTES: &[Route] = &[
         "strings",
         "view",
         "base",
+        "conflicts",
         "declared",
         "template",
         "resettable",
@@ -79,6 +80,7 @@ pub(super) const ROUTES: &[Route] = &[
         "strings",
         "view",
         "base",
+        "conflicts",
         "declared",
         "template",
         "resettable",
@@ -243,6 +245,9 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
         Some("plain") => options = options.plain_strings(),
         Some(_) => return Err(Problem::parameter("strings", "plain")),
     }
+    if skips_conflicts(request)? {
+        options = options.skip_conflicts();
+    }
     options = match docs::json_view(request)? {
         JsonView::Plain => options,
         JsonView::Rich => options.rich(),
@@ -250,6 +255,20 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     };
     options.check()?;
     Ok(options)
+}
+
+/// Reads `?conflicts=`.
+fn skips_conflicts(request: &Request) -> Result<bool, Problem> {
+    let Some(choice) = request.query("conflicts") else { return Ok(false) };
+    // Such a write would revert the edits of others, which its writer wants to keep.
+    if base::requested(request).is_none() {
+        return Err(Problem::parameter("conflicts", "given together with a `base`"));
+    }
+    match choice.trim().to_ascii_lowercase().as_str() {
+        "refuse" => Ok(false),
+        "skip" => Ok(true),
+        _ => Err(Problem::parameter("conflicts", "refuse or skip")),
+    }
 }
 
 /// The age in `?empty_trash=`.
@@ -284,6 +303,6 @@ pub(super) fn with_accept_patch(mut response: Response) -> Response {
 impl From<JsonError> for Problem {
     fn from(error: JsonError) -> Self {
         let status = StatusCode::from_u16(error.status()).unwrap_or(StatusCode::BAD_REQUEST);
-        Problem::new(status, error.code(), error)
+        Problem::new(status, error.code(), &error).with_conflicts(error.conflicts())
     }
 }

@@ -2,19 +2,19 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `branches.rs` | what two concurrent states have done to their elements and texts |
 //! | `node.rs` | a copy of a value, with its types, ids, marks and blocks |
 //! | `paste.rs` | the second step of a write: the edits that carry out a plan |
 //! | `plan.rs` | the first step: what corresponds to what |
 //! | `runs.rs` | the node of a text that is given in the rich view |
 //! | `text.rs` | the diff of a text, block by block |
+//! | `typing.rs` | typing that a merge would put into the wrong block |
 
-pub(super) mod branches;
 pub(super) mod node;
 pub(super) mod paste;
 pub(super) mod plan;
 pub(super) mod runs;
 pub(super) mod text;
+pub(super) mod typing;
 
 use automerge::transaction::{CommitOptions, Transactable};
 use automerge::{AutoCommit, AutomergeError, ObjId, Prop, ROOT, hydrate};

@@ -6,13 +6,13 @@
 //! | file | contents |
 //! |---|---|
 //! | `parse.rs` | JSON text, and the checks of a new value |
-//! | `mistakes.rs` | JSON that its writer cannot have meant |
+//! | `mistakes.rs`, `nesting.rs` | JSON that its writer cannot have meant |
 //! | `patch.rs` | what PUT, a merge patch and a JSON patch do to a draft |
 //! | `initial.rs` | initial content, which needs no draft |
 //! | `pieces.rs` | a large PUT, which is never parsed as a whole |
 //! | `draft.rs`, `commit.rs` | the draft, and how it is written |
 //! | `rich.rs` | the formatted texts in a new value |
-//! | `offline.rs`, `copies.rs` | an edit of an earlier version, and what its merge would lose |
+//! | `offline.rs`, `three_way.rs` | an edit of an earlier version, and what of it can be merged |
 //! | `convert.rs` | JSON to a document's values and back |
 //! | `options.rs` | which new values become texts, counters and sets, and the keys of lists |
 //! | `target.rs`, `automerge.rs` | the edits of a `Doc` and of an automerge document |
@@ -22,11 +22,11 @@
 mod automerge;
 mod commit;
 mod convert;
-mod copies;
 mod draft;
 mod error;
 mod initial;
 mod mistakes;
+mod nesting;
 mod offline;
 mod options;
 mod parse;
@@ -34,6 +34,7 @@ mod patch;
 mod pieces;
 mod rich;
 mod target;
+mod three_way;
 #[cfg(feature = "gateways")]
 mod yjs;
 
@@ -45,8 +46,6 @@ use serde_json::Value as Json;
 use super::deep::on_large_stack;
 pub use convert::to_json as from_value;
 pub(crate) use convert::to_value;
-#[cfg(feature = "gateways")]
-pub(super) use copies::{Branch, Container, Containers};
 pub use error::{JsonError, JsonErrorKind};
 #[doc(hidden)]
 pub use offline::write_on;
@@ -55,6 +54,8 @@ use pieces::LongObject;
 #[cfg(feature = "gateways")]
 pub(super) use rich::Run;
 use target::{InView, Target};
+#[doc(hidden)]
+pub use three_way::Conflict;
 
 /// Decides whether an edit may copy JSON text of this length.
 type Admit<'a> = &'a mut dyn FnMut(usize) -> bool;

@@ -9,7 +9,7 @@ use super::super::block::{Content, Kind, Parent, any};
 use super::{Piece, View};
 
 /// How many levels of shared types are shown. The limit bounds the stack that a document can use.
-pub(super) const MAX_DEPTH: usize = 512;
+const MAX_DEPTH: usize = 512;
 /// What is shown in place of a type below [`MAX_DEPTH`].
 const TOO_DEEP: &str = "(nested too deeply to show)";
 
@@ -303,7 +303,7 @@ impl<'v, 'a> Builder<'v, 'a> {
 }
 
 /// The plain values of a piece, if that is its kind of content.
-pub(super) fn values(piece: &Piece<'_>) -> Option<Vec<Value>> {
+fn values(piece: &Piece<'_>) -> Option<Vec<Value>> {
     // Checked first, because taking a part of a text would scan it from its start.
     let Content::Values(..) = piece.block.content else { return None };
     let block = piece.block.part(piece.of, piece.after, piece.to);

@@ -7,6 +7,7 @@ use hyper::StatusCode;
 use hyper::header::HeaderValue;
 use serde::{Deserialize, Serialize};
 use sync_daemon_services::internal::command::{CommandOutcome, CommandReply, new_events};
+use sync_daemon_services::internal::content::json::Conflict;
 use sync_daemon_services::internal::content::native;
 use sync_daemon_store::internal::version_token::MAX_LISTED;
 
@@ -31,6 +32,9 @@ pub(super) struct Receipt {
     events: VersionVector,
     /// `None` if the document still does not exist.
     etag: Option<ETag>,
+    /// The changes that a write with a base has left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    conflicts: Vec<Conflict>,
 }
 
 impl Receipt {
@@ -53,7 +57,7 @@ impl Receipt {
         };
         // The token of more events is a summary, which only the whole version can give.
         let events = if events.len() > MAX_LISTED { doc.version().clone() } else { events };
-        Receipt { effect, events, etag }
+        Receipt { effect, events, etag, conflicts: Vec::new() }
     }
 
     /// Replaces the tag of the document's version, if there is another.
@@ -61,9 +65,14 @@ impl Receipt {
         Receipt { etag: etag.or(self.etag), ..self }
     }
 
+    /// Names the changes that were left out.
+    pub(super) fn without(self, conflicts: &[Conflict]) -> Self {
+        Receipt { conflicts: conflicts.to_vec(), ..self }
+    }
+
     /// The receipt of an empty edit of a missing document.
     pub(super) fn nothing() -> Self {
-        Receipt { effect: Effect::Unchanged, events: VersionVector::new(), etag: None }
+        Receipt { effect: Effect::Unchanged, events: VersionVector::new(), etag: None, conflicts: Vec::new() }
     }
 
     pub(super) fn events(&self) -> &VersionVector {
@@ -103,8 +112,11 @@ impl Answer {
             reply: &'a CommandReply,
             #[serde(flatten)]
             extra: &'a T,
+            #[serde(skip_serializing_if = "<[_]>::is_empty")]
+            conflicts: &'a [Conflict],
         }
-        let body = serde_json::to_vec(&Body { reply: &self.reply, extra }).unwrap_or_default();
+        let body = Body { reply: &self.reply, extra, conflicts: &self.receipt.conflicts };
+        let body = serde_json::to_vec(&body).unwrap_or_default();
         let mut response = response::ok(response::JSON, body);
         *response.status_mut() = match super::concern::status(self.reply.outcome) {
             StatusCode::OK if self.receipt.effect == Effect::Created => StatusCode::CREATED,

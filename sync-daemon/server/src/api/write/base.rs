@@ -8,7 +8,7 @@ use crdt::sync::DocId;
 use hyper::StatusCode;
 use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_services::internal::bases::{Base, Bases};
-use sync_daemon_services::internal::content::json::{self, JsonEdit, JsonOptions};
+use sync_daemon_services::internal::content::json::{self, Conflict, JsonEdit, JsonOptions};
 use sync_daemon_store::internal::throttle::warn_throttled;
 
 use super::Write;
@@ -26,6 +26,8 @@ pub(super) struct OnBase {
     base: Arc<Base>,
     /// The base with the edit in it. This is what the writer's JSON now stands for, so it can be the next base.
     result: Option<Arc<Base>>,
+    /// The changes that the edit has left out.
+    conflicts: Vec<Conflict>,
 }
 
 /// The tag in `?base=`.
@@ -55,7 +57,7 @@ pub(super) async fn find(request: &Request, write: &Write) -> Result<Option<OnBa
     };
     catch_up(documents, write, &base).await?;
     let subject = request.granted().ok().and_then(|granted| granted.subject()).cloned();
-    Ok(Some(OnBase { bases, doc, subject, base, result: None }))
+    Ok(Some(OnBase { bases, doc, subject, base, result: None, conflicts: Vec::new() }))
 }
 
 /// Another member of a fleet may have served the read, with edits that have not arrived here yet. If they do not
@@ -87,11 +89,12 @@ impl OnBase {
         admit: &mut dyn FnMut(usize) -> bool,
     ) -> Result<(), Problem> {
         let mut earlier = None;
+        self.conflicts.clear();
         if doc.version() == self.base.version() {
             json::write_if(doc, now, edit, options, admit)?;
         } else {
             let base = earlier.insert(self.base.load().ok_or_else(unknown)?);
-            json::write_on(doc, base, now, edit, options, admit)?;
+            self.conflicts = json::write_on(doc, base, now, edit, options, admit)?;
         }
         self.result = self.bases.copy(&self.doc, earlier.as_ref().unwrap_or(doc), Some(&self.base));
         Ok(())
@@ -100,6 +103,10 @@ impl OnBase {
     /// The tag of the base with the edit in it.
     pub(super) fn etag(&self) -> Option<ETag> {
         self.result.as_ref().map(|result| ETag::of(result.version()))
+    }
+
+    pub(super) fn conflicts(&self) -> &[Conflict] {
+        &self.conflicts
     }
 
     /// Makes the result a base, once the edit stands. It is stored if its own base was.

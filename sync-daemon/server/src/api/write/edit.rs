@@ -9,7 +9,7 @@ use sync_daemon_engine::internal::metrics::Metrics;
 use sync_daemon_engine::internal::net::budget::Permit;
 use sync_daemon_engine::internal::quota::Reservation;
 use sync_daemon_services::internal::command::{Command, CommandError};
-use sync_daemon_services::internal::content::json::{self, JsonEdit, JsonOptions};
+use sync_daemon_services::internal::content::json::{self, Conflict, JsonEdit, JsonOptions};
 use sync_daemon_services::internal::content::native::{self, NativeError, Rules};
 use sync_daemon_services::internal::versions::PendingRestore;
 use sync_daemon_store::internal::error::PeerError;
@@ -96,6 +96,11 @@ impl Edit {
     /// The tag that describes the result to the writer, if that is not the one of the merged document.
     pub(super) fn etag(&self) -> Option<ETag> {
         self.base.as_ref()?.etag()
+    }
+
+    /// The changes that were left out when it was last applied.
+    pub(super) fn conflicts(&self) -> &[Conflict] {
+        self.base.as_ref().map_or(&[], OnBase::conflicts)
     }
 
     pub(super) fn creating(self, creates: Option<Kind>) -> Self {

@@ -169,7 +169,7 @@ impl KeyedRequest {
         if later.iter().any(|values| !values.is_empty()) {
             parameters.extend(later);
         }
-        for name in ["movable", "declared", "template", "resettable", "empty_trash"] {
+        for name in ["movable", "declared", "template", "resettable", "empty_trash", "conflicts"] {
             parameters.extend(request.query_all(name).map(|value| format!("{name}={value}")));
         }
         if let Some(base) = base {

@@ -276,8 +276,10 @@ impl Job {
                 }
                 None => self.apply(doc, &rules),
             };
-            let receipt =
-                applied.map(|()| Receipt::of(doc, &before, self.edit.update()).tagged(self.edit.etag()));
+            let receipt = applied.map(|()| {
+                let receipt = Receipt::of(doc, &before, self.edit.update());
+                receipt.tagged(self.edit.etag()).without(self.edit.conflicts())
+            });
             let publish = match &receipt {
                 Ok(receipt) if receipt.is_changed() => {
                     self.reservation.keep();

@@ -4,6 +4,11 @@ use std::fmt;
 
 use json_patch::jsonptr::Pointer;
 
+use super::Conflict;
+
+/// How many conflicts the message of an error names.
+const MAX_NAMED_CONFLICTS: usize = 3;
+
 /// A JSON edit was refused. The document is unchanged.
 ///
 /// The message names the operation of a JSON patch and the path, as in
@@ -14,6 +19,7 @@ pub struct JsonError {
     reason: String,
     path: Option<String>,
     operation: Option<(usize, &'static str)>,
+    conflicts: Box<[Conflict]>,
 }
 
 /// The cause of a [`JsonError`].
@@ -34,7 +40,7 @@ pub enum JsonErrorKind {
     TooLarge,
     /// Documents of this kind cannot be edited as JSON.
     UnsupportedKind,
-    /// The edit was made on an earlier version, and would lose what others have written since.
+    /// The edit was made on an earlier version, and conflicts with what others have written since.
     Conflict,
     /// The edit was made on a version that the document cannot merge.
     UnknownBase,
@@ -42,7 +48,35 @@ pub enum JsonErrorKind {
 
 impl JsonError {
     pub(in crate::content) fn new(kind: JsonErrorKind, reason: impl Into<String>) -> Self {
-        JsonError { kind, reason: reason.into(), path: None, operation: None }
+        JsonError { kind, reason: reason.into(), path: None, operation: None, conflicts: Box::default() }
+    }
+
+    pub(super) fn of_conflicts(conflicts: Vec<Conflict>) -> Self {
+        let mut places = Vec::new();
+        for conflict in conflicts.iter().take(MAX_NAMED_CONFLICTS) {
+            let Conflict { path, base, written, current, needs_copy } = conflict;
+            let ours = if *needs_copy {
+                format!("can change {:?} only by copying it", base.to_lowercase())
+            } else {
+                format!("has {written:?}")
+            };
+            places.push(format!("at {path:?}, {base:?} has become {current:?}, and the write {ours}"));
+        }
+        if conflicts.len() > MAX_NAMED_CONFLICTS {
+            places.push(format!("and {} more", conflicts.len() - MAX_NAMED_CONFLICTS));
+        }
+        let reason = format!(
+            "this write conflicts with what others have changed since the base: {}; read the document again, or \
+             write with `conflicts=skip`",
+            places.join("; ")
+        );
+        JsonError { conflicts: conflicts.into(), ..JsonError::new(JsonErrorKind::Conflict, reason) }
+    }
+
+    /// The places of a [conflict](JsonErrorKind::Conflict).
+    #[doc(hidden)]
+    pub fn conflicts(&self) -> &[Conflict] {
+        &self.conflicts
     }
 
     /// Names the path, unless the error has a more exact one.

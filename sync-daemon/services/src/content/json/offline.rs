@@ -1,15 +1,17 @@
 //! Makes an edit on an earlier version of a document, and merges it, as if an offline client had made it.
 
-use crdt::doc::AnyDoc;
+use crdt::doc::{AnyDoc, Value};
 use crdt::sync::Document;
 use crdt::{ReplicaId, Replicated, VersionVector};
 use ring::digest::{SHA256, digest};
 
-use super::copies::Before;
-use super::{Admit, JsonEdit, JsonError, JsonErrorKind, JsonOptions, write_if};
+use super::super::deep::on_large_stack;
+use super::target::invalid;
+use super::three_way::{self, Conflict, Proposal, Snapshot, Trial};
+use super::{Admit, JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert, write, write_if};
 
 /// Applies an edit to `base`, which is an earlier state of `doc`, and then merges that into `doc`. The other arguments
-/// are those of [`write_if`].
+/// are those of [`write_if`]. Returns what it has left out, if the options [allow that](JsonOptions::skip_conflicts).
 ///
 /// # Errors
 /// See [`JsonErrorKind`]. `doc` is unchanged, and `base` is of no more use.
@@ -20,7 +22,7 @@ pub fn write_on(
     edit: &JsonEdit,
     options: &JsonOptions,
     admit: Admit<'_>,
-) -> Result<(), JsonError> {
+) -> Result<Vec<Conflict>, JsonError> {
     let before = base.version().clone();
     let is_earlier =
         std::mem::discriminant(doc) == std::mem::discriminant(base) && doc.version().covers(&before);
@@ -30,13 +32,93 @@ pub fn write_on(
     base.set_author(free_author(author, [&before, doc.version()], options));
 
     let options = &options.clone().merging_into_moves(doc.has_moves());
-    let content = Before::of(base, options.allows_moves())?;
+    let mut original = copy(base)?;
     write_if(base, now, edit, options, admit)?;
     if *base.version() == before {
+        return Ok(Vec::new());
+    }
+    let mut proposal = OfflineEdit { original: &mut original, edited: base, doc, now, options };
+    let conflicts = on_large_stack(|| proposal.settle()).map_err(invalid)??;
+    if !conflicts.is_empty() && !options.skips_conflicts() {
+        return Err(JsonError::of_conflicts(conflicts));
+    }
+    merge(doc, base, &before)?;
+    Ok(conflicts)
+}
+
+struct OfflineEdit<'e> {
+    /// The base without the edit.
+    original: &'e mut AnyDoc,
+    edited: &'e mut AnyDoc,
+    doc: &'e mut AnyDoc,
+    now: u64,
+    options: &'e JsonOptions,
+}
+
+impl OfflineEdit<'_> {
+    fn settle(&mut self) -> Result<Vec<Conflict>, JsonError> {
+        let base = self.snapshot(self.original);
+        let current = self.snapshot(self.doc);
+        let options = self.options;
+        three_way::settle(self, &base, &current, options)
+    }
+
+    fn snapshot(&self, doc: &AnyDoc) -> Snapshot {
+        let mut trash = Vec::new();
+        if let Some(doc) = doc.as_doc().filter(|_| self.options.is_declared()) {
+            trash.extend(doc.trash().into_iter().map(|record| record.value));
+        }
+        let shown = if self.options.is_typed() { super::typed_value(doc) } else { doc.rich_value() };
+        Snapshot { shown, trash }
+    }
+
+    fn displaced_texts(&mut self) -> Result<Vec<String>, JsonError> {
+        #[cfg(feature = "gateways")]
+        if let (AnyDoc::Automerge(original), AnyDoc::Automerge(edited), AnyDoc::Automerge(doc)) =
+            (&mut *self.original, &mut *self.edited, &mut *self.doc)
+        {
+            let heads = original.edit(|doc| doc.get_heads());
+            return Ok(super::super::automerge::typing::displaced(edited, doc, &heads)?);
+        }
+        Ok(Vec::new())
+    }
+}
+
+impl Proposal for OfflineEdit<'_> {
+    fn edited(&self) -> Snapshot {
+        self.snapshot(self.edited)
+    }
+
+    fn merge_on_trial(&mut self) -> Result<Trial, JsonError> {
+        let mut merged = copy(self.doc)?;
+        merge(&mut merged, self.edited, self.original.version())?;
+        Ok(Trial { merged: self.snapshot(&merged), displaced: self.displaced_texts()? })
+    }
+
+    fn replace(&mut self, content: Value) -> Result<(), JsonError> {
+        *self.edited = copy(self.original)?;
+        let edit = JsonEdit::Put(convert::to_json(content));
+        write(self.edited, self.now, &edit, &self.options.clone().rich())
+    }
+}
+
+fn copy(doc: &AnyDoc) -> Result<AnyDoc, JsonError> {
+    match doc {
+        AnyDoc::Doc(doc) => Ok(AnyDoc::Doc(doc.clone())),
+        #[cfg(feature = "gateways")]
+        AnyDoc::Automerge(doc) => Ok(AnyDoc::Automerge(doc.clone())),
+        #[cfg(feature = "gateways")]
+        AnyDoc::Yjs(doc) => Ok(AnyDoc::Yjs(doc.clone())),
+        _ => Err(unknown_base("a document of this kind has no bases")),
+    }
+}
+
+/// Applies the events that `edited` has gained since `base`.
+fn merge(doc: &mut AnyDoc, edited: &AnyDoc, base: &VersionVector) -> Result<(), JsonError> {
+    if edited.version() == base {
         return Ok(());
     }
-    content.check(base, doc)?;
-    let merged = doc.apply(&base.delta_since(&before));
+    let merged = doc.apply(&edited.delta_since(base));
     merged.map(drop).map_err(|error| unknown_base(&format!("the edit cannot be merged: {error}")))
 }
 

@@ -28,7 +28,7 @@ pub struct JsonOptions {
     trash_age: Option<Duration>,
     /// Whether the edit will be merged into a document with moves, which its base may predate.
     merges_into_moves: bool,
-    #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
+    skips_conflicts: bool,
     is_typed: bool,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     document: Option<DocId>,
@@ -164,6 +164,17 @@ impl JsonOptions {
         JsonOptions { document: Some(name.clone()), ..self }
     }
 
+    /// Lets an edit of an earlier version leave out the changes that conflict with those of others, and make the rest.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn skip_conflicts(self) -> Self {
+        JsonOptions { skips_conflicts: true, ..self }
+    }
+
+    pub(super) fn skips_conflicts(&self) -> bool {
+        self.skips_conflicts
+    }
+
     pub(super) fn merging_into_moves(self, merges_into_moves: bool) -> Self {
         JsonOptions { merges_into_moves, ..self }
     }
@@ -213,7 +224,6 @@ impl JsonOptions {
         self.is_rich
     }
 
-    #[cfg(feature = "gateways")]
     pub(super) fn is_typed(&self) -> bool {
         self.is_typed
     }

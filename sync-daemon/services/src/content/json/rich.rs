@@ -7,7 +7,7 @@ use crdt::internal::sorted::{SortedMap, SortedSet};
 use json_patch::jsonptr::{Pointer, PointerBuf};
 
 use super::target::{Target, Views, invalid};
-use super::{JsonError, JsonOptions, convert};
+use super::{JsonError, JsonOptions, convert, nesting};
 
 /// A value to write, with a string in place of each formatted text.
 pub(super) struct NewValue {
@@ -219,7 +219,7 @@ impl<'s> Splitter<'s> {
             && (old.is_formatted_text() || may_be_text && self.target.is_text(&old.path))
         {
             // The old string keeps the text out of the plain write.
-            return self.take(new, inner, old.plain.clone(), Some(old.rich));
+            return self.take(new, inner, old.plain.clone(), Some(old));
         }
         let old = old.filter(|old| std::mem::discriminant(old.plain) == std::mem::discriminant(new));
         if old.is_none() && looks_like_text {
@@ -263,26 +263,34 @@ impl<'s> Splitter<'s> {
         matches.into_iter().map(source).collect()
     }
 
-    /// Takes a text out of the value, and leaves `stand_in`. `old` is the rich view of the text that it continues.
+    /// Takes a text out of the value, and leaves `stand_in`. `old` is the text that it continues.
     fn take(
         &mut self,
         new: &mut Value,
         inner: PointerBuf,
         stand_in: Value,
-        old: Option<&Value>,
+        old: Option<&Old<'_>>,
     ) -> Result<(), JsonError> {
         let mut text = RichText(std::mem::replace(new, stand_in));
         if let Some(old) = old {
-            convert::keep_equivalent(&mut text.0, old);
+            convert::keep_equivalent(&mut text.0, old.rich);
         }
-        let is_unchanged = old == Some(&text.0);
+        let is_unchanged = old.is_some_and(|old| *old.rich == text.0 && !self.needs_repair(old));
+        let old = old.map(|old| old.rich);
         if !is_unchanged {
+            nesting::check(&text.0, old, &self.path.concat(&inner))?;
             let loses_blocks = old.is_some_and(is_document) && !text.has_blocks();
             let checked = if loses_blocks { Err(not_a_text()) } else { self.target.check_text(&text) };
             checked.map_err(|error| error.at(&self.path.concat(&inner)))?;
         }
         self.texts.push(NewText { inner, content: text, is_unchanged });
         Ok(())
+    }
+
+    fn needs_repair(&self, old: &Old<'_>) -> bool {
+        // Most texts have no inline node, and need not be read again.
+        let has_inline_nodes = old.plain.as_str().is_some_and(|text| text.contains('\u{fffc}'));
+        has_inline_nodes && self.target.has_blocks_in_text(&old.path)
     }
 }
 

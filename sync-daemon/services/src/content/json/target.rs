@@ -92,6 +92,11 @@ pub(super) trait Target: Source {
     /// Whether the string at a path is a text. Unlike the other paths, this one may lead through a tree.
     fn is_text(&self, path: &Pointer) -> bool;
 
+    /// Whether the text at such a path is stored wrongly, although its rich view is right.
+    fn has_blocks_in_text(&self, _path: &Pointer) -> bool {
+        false
+    }
+
     /// Refuses what [`set_text`](Self::set_text) cannot write.
     fn check_text(&self, text: &RichText) -> Result<(), JsonError>;
 
@@ -286,6 +291,10 @@ impl Target for DocTarget<'_, '_> {
 
     fn is_text(&self, path: &Pointer) -> bool {
         self.tx.doc().text(path.as_str()).is_some()
+    }
+
+    fn has_blocks_in_text(&self, path: &Pointer) -> bool {
+        self.tx.doc().has_blocks_in_text(path.as_str())
     }
 
     fn check_text(&self, text: &RichText) -> Result<(), JsonError> {

@@ -20,7 +20,7 @@ use super::super::yjs::scratch_doc;
 use super::draft::Draft;
 use super::options::Rule;
 use super::target::{Outline, Source, Views, invalid, not_found};
-use super::{Admit, JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert, parse, patch};
+use super::{Admit, JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert, nesting, parse, patch};
 
 /// The most JSON values in one request. Each can become an item, which takes hundreds of bytes while it is written.
 const MAX_VALUES: usize = 1_000_000;
@@ -115,6 +115,10 @@ impl Wanted {
             mark_texts(&mut roots, old.value(Pointer::root())?.as_ref(), options);
         }
         let Value::Map(roots) = roots else { return Err(not_found(Pointer::root())) };
+        for (name, root) in &roots {
+            let path = PointerBuf::from_tokens([name]);
+            nesting::check(root, old.at(&path), &path)?;
+        }
         Ok(Wanted { roots, sources, copied })
     }
 }

@@ -1,0 +1,120 @@
+//! Finds text in a ProseMirror node that holds blocks, and blocks in a node that holds text.
+//!
+//! No schema allows either, and editors drop such a node or show it as something else. The daemon has no schema, so the
+//! other nodes of the same page tell what a type holds.
+
+use std::collections::BTreeSet;
+
+use crdt::doc::Value;
+use json_patch::jsonptr::{Pointer, PointerBuf};
+
+use super::JsonError;
+use super::target::invalid;
+
+/// Refuses a new value that has a malformed node in one of its pages. `old` is the rich view of what it replaces.
+/// What is malformed there already may stay, so that it holds up no other edit.
+pub(super) fn check(new: &Value, old: Option<&Value>, path: &Pointer) -> Result<(), JsonError> {
+    let mut survey = Survey::default();
+    let mut known = Vec::new();
+    let mut found = Vec::new();
+    let old_pages = old.map(|old| pages(old, path)).unwrap_or_default();
+    let new_pages = pages(new, path);
+    for (_, page) in old_pages.iter().chain(&new_pages) {
+        survey.add(page);
+    }
+    for (path, page) in old_pages {
+        survey.find_malformed(page, path, &mut known);
+    }
+    for (path, page) in new_pages {
+        survey.find_malformed(page, path, &mut found);
+    }
+
+    let is_new = |(_, node): &(PointerBuf, &Value)| known.iter().all(|(_, other)| other != node);
+    let Some((path, node)) = found.into_iter().find(is_new) else { return Ok(()) };
+    let kind = type_of(node);
+    let reason = if survey.containers.contains(kind) {
+        format!("a {kind} holds blocks, so its text must be inside one, such as a paragraph")
+    } else {
+        format!("a {kind} with text cannot hold a block; put them side by side, with the text in a paragraph")
+    };
+    Err(invalid(reason).at(&path))
+}
+
+fn type_of(node: &Value) -> &str {
+    node.as_map().and_then(|fields| fields.get("type")?.as_str()).unwrap_or_default()
+}
+
+fn children(node: &Value) -> &[Value] {
+    node.as_map().and_then(|fields| fields.get("content")?.as_list()).unwrap_or_default()
+}
+
+fn is_textblock(node: &Value) -> bool {
+    matches!(type_of(node), "paragraph" | "heading")
+}
+
+fn holds_text(node: &Value) -> bool {
+    is_textblock(node) || children(node).iter().any(|child| type_of(child) == "text")
+}
+
+/// The ProseMirror documents in a value, with their paths.
+fn pages<'v>(value: &'v Value, path: &Pointer) -> Vec<(PointerBuf, &'v Value)> {
+    let mut found = Vec::new();
+    let mut open = vec![(path.to_buf(), value)];
+    while let Some((path, value)) = open.pop() {
+        let has_parts = |value: &Value| !matches!(value, Value::Scalar(_));
+        match value {
+            Value::Map(_) if type_of(value) == "doc" => found.push((path, value)),
+            Value::Map(entries) => {
+                for (key, entry) in entries.iter().filter(|(_, entry)| has_parts(entry)) {
+                    open.push((path.with_trailing_token(key), entry));
+                }
+            }
+            Value::List(items) => {
+                for (index, item) in items.iter().enumerate().filter(|(_, item)| has_parts(item)) {
+                    open.push((path.with_trailing_token(index), item));
+                }
+            }
+            Value::Scalar(_) => {}
+        }
+    }
+    found
+}
+
+#[derive(Default)]
+struct Survey<'v> {
+    /// The types of which some node has a paragraph or a heading below it, and no text of its own.
+    containers: BTreeSet<&'v str>,
+}
+
+impl<'v> Survey<'v> {
+    /// Returns whether the node is certainly a block. An inline node, such as a footnote, may hold paragraphs too.
+    fn add(&mut self, node: &'v Value) -> bool {
+        if holds_text(node) {
+            return is_textblock(node);
+        }
+        let mut has_blocks = false;
+        for child in children(node) {
+            has_blocks |= self.add(child);
+        }
+        if has_blocks {
+            self.containers.insert(type_of(node));
+        }
+        has_blocks
+    }
+
+    fn is_block(&self, node: &Value) -> bool {
+        is_textblock(node) || self.containers.contains(type_of(node))
+    }
+
+    fn find_malformed(&self, node: &'v Value, path: PointerBuf, found: &mut Vec<(PointerBuf, &'v Value)>) {
+        if !holds_text(node) {
+            let content = path.with_trailing_token("content");
+            for (index, child) in children(node).iter().enumerate() {
+                self.find_malformed(child, content.with_trailing_token(index), found);
+            }
+        } else if self.containers.contains(type_of(node)) || children(node).iter().any(|it| self.is_block(it))
+        {
+            found.push((path, node));
+        }
+    }
+}
