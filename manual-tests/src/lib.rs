@@ -61,6 +61,7 @@ pages! {
     operations: "docs/operations.md",
     pairing: "docs/pairing.md",
     peers: "docs/peers.md",
+    python: "docs/python.md",
     quotas: "docs/quotas.md",
     deleting: "docs/deleting.md",
     replication: "docs/replication.md",
