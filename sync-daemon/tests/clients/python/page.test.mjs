@@ -154,6 +154,22 @@ test('edit starts again after 409', async t => {
   await becomes(() => page.locator('.tiptap h1').allTextContents(), ['Rent and bills'])
 })
 
+test('edit gets the 409 that the page shows if both sides change one word', async t => {
+  const shown = JSON.parse(/^```json\n(.*?)^```$/ms.exec(PAGE)[1])
+  const { daemon, page } = await startEditor(t, lines('Rent', 'Pay 1500 euros.'))
+  const python = new Scenario(t, 'edit', { daemon })
+
+  await python.receive()
+  await inEditor(page, 'commands.insertContentAt({ from: 11, to: 15 }, "1800")')
+  assert.deepEqual(await paragraphs(page), ['Rent', 'Pay 1800 euros.'])
+  const { code, conflicts } = await python.ask(lines('Rent', 'Pay 2000 euros.'))
+  assert.deepEqual({ code, conflicts }, shown)
+
+  assert.deepEqual(await python.receive(), lines('Rent', 'Pay 1800 euros.'))
+  assert.equal(await python.ask(lines('Rent', 'Pay 2000 euros.')), 'written')
+  await becomes(() => paragraphs(page), ['Rent', 'Pay 2000 euros.'])
+})
+
 test('Markdown becomes what Tiptap makes of the same HTML, and comes back', async t => {
   const samples = [
     ['## Plan 😀', '<h2>Plan 😀</h2>'],
