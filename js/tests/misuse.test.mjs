@@ -164,7 +164,9 @@ test('damaged bytes are refused, or leave a usable document', t => {
       if (applied === undefined) refused++
       for (const used of [applied && doc, loaded?.result].filter(Boolean)) {
         const uses = [() => used.toJSON(), () => used.conflicts(), () => used.diff({}), () => used.save(), () => base.fork().merge(used)]
-        for (const key of used.keys()) uses.push(() => used.text(key).spans(), () => used.list(key).push(1), () => used.text(key).insert(0, 'x'))
+        // A damaged block is an error when it is first read.
+        const keys = attempt(() => used.keys(), () => 0, describe)?.result ?? []
+        for (const key of keys) uses.push(() => used.text(key).spans(), () => used.list(key).push(1), () => used.text(key).insert(0, 'x'))
         for (const use of uses) attempt(use, () => 0, describe)
       }
       const cursor = damage(random, Buffer.from(later.text('note').cursor(2), 'base64')).toString('base64')
