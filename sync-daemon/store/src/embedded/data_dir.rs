@@ -30,11 +30,12 @@ pub(super) struct DataDir {
     path: Arc<Path>,
     /// Locked while the store renames a file, so that a check does not mistake that for a replacement.
     files: Arc<Mutex<Files>>,
+    identify: Identify,
 }
 
 impl DataDir {
     pub(super) fn new(path: &Path) -> io::Result<Self> {
-        Ok(DataDir { path: std::path::absolute(path)?.into(), files: Arc::default() })
+        Ok(DataDir { path: std::path::absolute(path)?.into(), files: Arc::default(), identify: identity })
     }
 
     /// Returns an error unless the next start would find the files that the store has open. It takes one `stat` and
@@ -63,10 +64,11 @@ impl Directory for DataDir {
         self.check_files(&files)?; // another store may be in this place now
         let path = self.path.join(name);
         let opened = files::open_or_create(&path)?;
+        let identity = (self.identify)(&opened.metadata()?);
         let file = Arc::new(OpenFile {
-            identity: identity(&opened.metadata()?),
+            identify: self.identify,
             disk: FileBackend::new(opened).map_err(io::Error::other)?,
-            known: Mutex::new(Known { path, head: Vec::new() }),
+            known: Mutex::new(Known { path, identity, head: Vec::new() }),
         });
         files.insert(name.to_owned(), Arc::downgrade(&file));
         Ok(Box::new(Checked { file, dir: self.clone() }))
@@ -78,7 +80,7 @@ impl Directory for DataDir {
         self.path.rename(from, to)?;
         files.remove(to);
         if let Some(file) = files.remove(from).and_then(|file| file.upgrade()) {
-            lock(&file.known).path = self.path.join(to);
+            file.follow_rename(self.path.join(to));
             files.insert(to.to_owned(), Arc::downgrade(&file));
         }
         Ok(())
@@ -93,6 +95,9 @@ impl Directory for DataDir {
         self.path.sync()
     }
 }
+
+/// Tells files apart. It is always [`identity`], except in a test that imitates another file system.
+type Identify = fn(&Metadata) -> Identity;
 
 #[cfg(unix)]
 type Identity = (u64, u64);
@@ -114,15 +119,16 @@ fn identity(file: &Metadata) -> Identity {
 #[derive(Debug)]
 struct OpenFile {
     disk: FileBackend,
-    identity: Identity,
+    identify: Identify,
     /// Locked while the start of the file changes.
     known: Mutex<Known>,
 }
 
-/// Where a file should be, and how it should begin.
+/// Where a file should be, which one it is, and how it should begin.
 #[derive(Debug)]
 struct Known {
     path: PathBuf,
+    identity: Identity,
     /// What the store has last written at offset 0, as far as that still stands.
     head: Vec<u8>,
 }
@@ -139,10 +145,21 @@ impl Known {
 }
 
 impl OpenFile {
+    /// Notes that the store has renamed the file. That can change its identity: Windows hands the creation time of
+    /// a file on to the next one that takes its name.
+    fn follow_rename(&self, path: PathBuf) {
+        let mut known = lock(&self.known);
+        // The rename has succeeded in any case. If the file is out of reach now, the next check says so.
+        if let Ok(found) = path.metadata() {
+            known.identity = (self.identify)(&found);
+        }
+        known.path = path;
+    }
+
     fn check(&self) -> io::Result<()> {
         let known = lock(&self.known);
         match known.path.metadata() {
-            Ok(found) if identity(&found) == self.identity => self.check_head(&known),
+            Ok(found) if (self.identify)(&found) == known.identity => self.check_head(&known),
             Ok(_) => Err(known.error("was replaced")),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(known.error("was removed or moved")),
             Err(error) => Err(known.error(&format!("became unreachable ({error})"))),
@@ -231,5 +248,39 @@ impl StorageBackend for Checked {
 
     fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
         self.file.disk.query_lock_range(start, end)
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    /// On Windows, a compacted copy got the creation time of the database that it replaced, and the store took its own
+    /// file for a stranger's. Permissions are handed on in the same way, so they stand for that time here.
+    #[test]
+    fn a_file_may_inherit_the_identity_of_the_one_that_it_replaces() {
+        let temporary = tempfile::tempdir().unwrap();
+        let create = |name: &str, mode| {
+            let path = temporary.path().join(name);
+            std::fs::write(&path, []).unwrap();
+            std::fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+            path
+        };
+        let identify: Identify = |file| (0, file.permissions().mode().into());
+        let dir = DataDir { identify, ..DataDir::new(temporary.path()).unwrap() };
+        let tables = create(TABLES, 0o640);
+        create(TEMPORARY, 0o600);
+        let copy = dir.file(TEMPORARY).unwrap();
+
+        dir.rename(TEMPORARY, TABLES).unwrap();
+        assert_eq!(tables.metadata().unwrap().permissions().mode() & 0o777, 0o640);
+        copy.sync_data().unwrap();
+
+        std::fs::rename(create("stranger", 0o644), &tables).unwrap();
+        let error = copy.sync_data().unwrap_err().to_string();
+        assert!(error.contains("was replaced"), "{error}");
     }
 }
