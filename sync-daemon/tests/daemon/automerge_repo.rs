@@ -188,11 +188,11 @@ async fn a_message_over_a_limit_costs_only_that_message() {
 async fn a_connection_can_have_many_documents() {
     let peer = Peer::start(daemon("n1", &[])).await.unwrap();
     let mut ann = Client::join(&peer, "ann").await;
-    for batch in 0..170 {
-        for n in 0..100 {
+    for batch in 0..17 {
+        for n in 0..1000 {
             ann.request(&format!("{batch}-{n}")).await;
         }
-        for _ in 0..100 {
+        for _ in 0..1000 {
             assert_eq!(ann.receive().await["type"], b"doc-unavailable");
         }
     }

@@ -4,6 +4,7 @@
 //! A daemon with a store has a storage id, and clients take the heads in its sync messages as saved there. So each of these
 //! messages waits until the changes in it are on disk, whoever wrote them.
 
+mod arrivals;
 mod cbor;
 mod guard;
 mod heads;
@@ -24,7 +25,7 @@ use crdt::automerge::repo::{self, Behind, Ephemeral, Event, Session};
 use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Kind, MAX_TRANSFER, Millis, Offloaded, OpenError, Role};
-use crdt::{ApplyError, ReplicaId};
+use crdt::{ApplyError, ReplicaId, Replicated};
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt};
 use sync_daemon_engine::internal::authors::{Identity, refusal_reason, report_refusal};
@@ -44,9 +45,10 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::EncodedUpdate;
 use super::strays::{Greeting, Library};
-use super::{AT_ONCE, SEARCH, when_saved};
+use super::{AT_ONCE, when_saved};
 use crate::gateway::own_ids::OwnIds;
 use crate::services::READ_ONLY;
+use arrivals::{Offer, Search};
 use guard::Guard;
 use heads::{Report, Standing};
 use inbox::Inbox;
@@ -72,8 +74,8 @@ const TOO_MUCH: ApplyError =
 enum Wake {
     /// A document has changed, or changes were missed. The receiver will get more.
     News(DocId, broadcast::Receiver<EncodedUpdate<Change>>, Result<EncodedUpdate<Change>, RecvError>),
-    /// Nobody provided the document in time.
-    Missing(DocId),
+    /// It is time to see whether a document that the client has asked for may still come.
+    Missing(DocId, Search),
     /// It is time to check the waiting changes to a document again.
     Recheck(DocId),
 }
@@ -106,6 +108,8 @@ struct Talk {
 struct Outcome {
     /// Whether everything in the document is on disk.
     is_saved: bool,
+    /// Whether the document still has no content here.
+    is_missing: bool,
     reply: Result<Option<Vec<u8>>, ApplyError>,
     /// The quota that has made the document read-only for this client.
     exceeded: Option<Exceeded>,
@@ -123,6 +127,10 @@ struct Open {
     is_recheck_due: bool,
     /// The actor because of which the client was told that its changes are refused.
     told: Option<ReplicaId>,
+    /// Whether a [`Wake::Missing`] is on its way.
+    is_searching: bool,
+    /// Whether the client has said that it has a copy. Only the first time is an [`Offer`].
+    has_reported: bool,
 }
 
 /// Serves a connection until either side ends it.
@@ -145,6 +153,7 @@ pub(crate) async fn serve(
         unsent: Waiting::new(),
         unsent_bytes: 0,
         open: SortedMap::new(),
+        offers: SortedMap::new(),
         notices: Notices::default(),
         joined_as: None,
         waiting: WAITING.permit(),
@@ -157,6 +166,7 @@ pub(crate) async fn serve(
         None => client.talk(&mut incoming, &mut greeting).await,
     };
     client.rooms.leave(client.open.keys(), &client.inbox);
+    client.offers.clear();
     client.set_peer_id(None);
     match &end {
         Err(refusal) if refusal.code() == Code::Unsupported => greeting.explain(&client.wire).await,
@@ -178,6 +188,8 @@ struct Client {
     unsent_bytes: usize,
     /// The client's open documents.
     open: SortedMap<DocId, Open>,
+    /// The documents that are missing here, and that the client is about to deliver.
+    offers: SortedMap<DocId, Offer>,
     notices: Notices,
     /// Its peer id, once it has identified itself.
     joined_as: Option<String>,
@@ -207,6 +219,7 @@ impl Client {
                     first.iter().flatten().try_for_each(|message| greeting.check(message))?;
                     let (due, end) = self.hear_all(&mut session, first, incoming).await;
                     let due = self.permitted(&mut session, due).await?;
+                    self.note_offers(&due);
                     let has_asked = !due.is_empty();
                     session = self.sync(session, due, Some(incoming.take_permit())).await?;
                     if has_asked {
@@ -240,7 +253,7 @@ impl Client {
                             Err(Behind) => session = self.sync(session, [(doc, Heard::default())].into(), None).await?,
                         }
                     }
-                    Wake::Missing(doc) => self.miss(&mut session, &doc).await,
+                    Wake::Missing(doc, search) => self.continue_search(&mut session, doc, search).await?,
                     Wake::Recheck(doc) => {
                         self.open.entry(doc.clone()).and_modify(|open| open.is_recheck_due = false);
                         session = self.sync(session, [(doc, Heard::default())].into(), None).await?;
@@ -331,6 +344,16 @@ impl Client {
         Ok(permitted)
     }
 
+    /// Notes which documents the client may deliver. This precedes all exchanges, because one of them can spread the URL of another.
+    fn note_offers(&mut self, due: &SortedMap<DocId, Heard>) {
+        for (doc, heard) in due {
+            let has_reported = self.open.get(doc).is_some_and(|open| open.has_reported);
+            if !has_reported && !heard.heads.is_empty() && self.wire.granted().writes(doc) {
+                self.offers.insert(doc.clone(), self.rooms.arrivals().offer(doc));
+            }
+        }
+    }
+
     fn identity(&self) -> Identity {
         Identity { subject: self.wire.subject().cloned(), may_relay: self.wire.granted().access().daemon }
     }
@@ -375,7 +398,10 @@ impl Client {
                     self.wire.send_whole(&reply).await;
                 }
                 match report.map(|report| report.doc) {
-                    Some(Some(doc)) => self.tell_unsaved(session, &doc, reason).await,
+                    Some(Some(doc)) => {
+                        self.offers.remove(&doc);
+                        self.tell_unsaved(session, &doc, reason).await;
+                    }
                     Some(None) => self.tell(repo::error(&reason), None).await,
                     None => {}
                 }
@@ -412,6 +438,33 @@ impl Client {
             self.authors.insert(author, Instant::now());
         }
         fits
+    }
+
+    /// Starts to search for a document that the client has asked for, unless a search is running.
+    fn start_search(&mut self, doc: &DocId) {
+        let Some(open) = self.open.get_mut(doc).filter(|open| !open.is_searching) else { return };
+        open.is_searching = true;
+        self.pause_search(doc.clone(), Search::new());
+    }
+
+    fn pause_search(&self, doc: DocId, search: Search) {
+        self.wakes.push(Box::pin(tokio::time::sleep(search.pause()).map(|()| Wake::Missing(doc, search))));
+    }
+
+    /// Lets the client wait for as long as the document may still come. Its arrival is a change like any other.
+    async fn continue_search(
+        &mut self,
+        session: &mut Session,
+        doc: DocId,
+        mut search: Search,
+    ) -> Result<(), Refusal> {
+        if session.asks(&doc) && search.look(self.rooms.arrivals(), &self.documents, &doc).await? {
+            self.pause_search(doc, search);
+            return Ok(());
+        }
+        self.miss(session, &doc).await;
+        self.open.entry(doc).and_modify(|open| open.is_searching = false);
+        Ok(())
     }
 
     /// Tells the client that a document is not here, if it waits for that.
@@ -539,6 +592,7 @@ impl Client {
         let (id, writer) =
             (doc.clone(), self.wire.granted().writes(doc).then(|| (allowance, self.identity())));
         let open = self.open.entry(doc.clone()).or_default();
+        open.has_reported |= !heads.is_empty();
         open.standing.report(heads);
         let state = (session, std::mem::take(&mut open.guard), std::mem::take(&mut open.standing));
         let talks = move |driver: &mut Driver, now| talk_in(driver, now, state, id, writer, long, answer);
@@ -554,6 +608,11 @@ impl Client {
         }
         if outcome.reply.is_err() {
             open.guard.give_up();
+        }
+        let is_refused =
+            outcome.reply.is_err() || outcome.exceeded.is_some() || open.guard.refusal().is_some();
+        if is_refused || !outcome.is_missing {
+            self.offers.remove(doc);
         }
         Ok((session, outcome))
     }
@@ -577,6 +636,7 @@ impl Client {
                 }
                 let missing = session.unavailable(&doc);
                 session.give_up(&doc);
+                self.offers.remove(&doc);
                 self.waiting.resize(session.waiting());
                 missing
             }
@@ -585,13 +645,7 @@ impl Client {
         let saved =
             if waits { Some(when_saved(&self.documents, &doc).await?.boxed().shared()) } else { None };
         if session.asks(&doc) {
-            let documents = self.documents.clone();
-            let search = documents.with(&doc, |driver, _| driver.has_daemons()).await?;
-            let within = if search { SEARCH } else { Duration::ZERO };
-            self.wakes.push(Box::pin(async move {
-                tokio::time::sleep(within).await;
-                Wake::Missing(doc)
-            }));
+            self.start_search(&doc);
         }
         let Some(reply) = reply else { return Ok(()) };
         self.tell(reply, saved).await;
@@ -689,7 +743,7 @@ fn talk_in(
                 session,
                 guard,
                 standing,
-                outcome: Outcome { is_saved: true, reply, exceeded },
+                outcome: Outcome { is_saved: true, is_missing: true, reply, exceeded },
             });
             return;
         }
@@ -697,7 +751,7 @@ fn talk_in(
     let name = id.clone();
     let was_saved = driver.node.version(&id).is_some_and(|version| driver.is_saved(&id, version));
     let talk = move |offloaded: &mut Offloaded<AnyDoc>| {
-        let mut wrote = false;
+        let (mut wrote, mut is_missing) = (false, false);
         let reply = offloaded.edit(|doc| {
             doc.as_automerge_mut().ok_or(OTHER).and_then(|doc| {
                 let news =
@@ -712,12 +766,14 @@ fn talk_in(
                         }
                     }
                 }
+                is_missing = doc.version().is_empty();
                 let reply = session.reply(&name, doc)?;
                 standing.compare(&session, &name, doc, may_write, reply.is_some());
                 Ok(reply)
             })
         });
-        Talk { session, guard, standing, outcome: Outcome { is_saved: was_saved && !wrote, reply, exceeded } }
+        let outcome = Outcome { is_saved: was_saved && !wrote, is_missing, reply, exceeded };
+        Talk { session, guard, standing, outcome }
     };
     driver.work_in(now, &id, long, talk, answer);
 }

@@ -20,9 +20,10 @@ use sync_daemon_engine::internal::lane::driver::{Command, Driver};
 use sync_daemon_engine::internal::tasks::Tasks;
 use sync_daemon_engine::internal::wire::Refusal;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{OnceCell, broadcast};
+use tokio::sync::{OnceCell, broadcast, mpsc};
 use tokio::time::Instant;
 
+use super::arrivals::{self, Arrivals};
 use super::inbox::Inbox;
 use super::peer_ids::{self, PeerIds};
 use crate::gateway::fanout::{EncodedUpdate, FOR_ALL, Publisher};
@@ -34,6 +35,8 @@ const MAX_AUTHORS: usize = 16_384;
 pub(super) const SHOWN: Duration = Duration::from_secs(2);
 /// Messages from this long before the last one are shown too.
 const LATELY: Duration = Duration::from_millis(500);
+/// How many questions of other daemons about missing documents may wait. Further ones are dropped, and asked again.
+const MAX_QUESTIONS: usize = 4_096;
 
 /// Resolves to whether something has reached the disk.
 pub(super) type Saved = Shared<BoxFuture<'static, bool>>;
@@ -70,6 +73,7 @@ pub(crate) struct Rooms {
     inner: Mutex<Inner>,
     listening: OnceCell<()>,
     peer_ids: PeerIds,
+    arrivals: Arc<Arrivals>,
 }
 
 #[derive(Debug, Default)]
@@ -101,6 +105,7 @@ impl Rooms {
             inner: Default::default(),
             listening: Default::default(),
             peer_ids: Default::default(),
+            arrivals: Arc::new(Arrivals::new()),
         }
     }
 
@@ -110,6 +115,10 @@ impl Rooms {
 
     pub(super) fn peer_ids(&self) -> &PeerIds {
         &self.peer_ids
+    }
+
+    pub(super) fn arrivals(&self) -> &Arc<Arrivals> {
+        &self.arrivals
     }
 
     /// Subscribes a connection to the messages about a document, and to its changes.
@@ -167,6 +176,15 @@ impl Rooms {
         driver.broadcast(&broadcast);
         if as_presence && let Some((replica, clock, value)) = self.presence_with(&broadcast) {
             driver.node.set_presence_as(now, &broadcast.doc, replica, clock, value, author);
+        }
+    }
+
+    /// Handles a broadcast of another daemon. A question is queued, since its answer needs the lane that calls this.
+    fn receive_broadcast(&self, broadcast: Broadcast, questions: &mpsc::Sender<DocId>) {
+        match arrivals::Message::read(&broadcast) {
+            Some(arrivals::Message::Question) => drop(questions.try_send(broadcast.doc)),
+            Some(arrivals::Message::Answer) => self.arrivals.record_answer(broadcast.doc),
+            None => self.receive(&broadcast.doc, &broadcast.data),
         }
     }
 
@@ -261,12 +279,12 @@ impl Rooms {
     /// Starts listening for messages from other daemons, once.
     pub(super) async fn listen(self: &Arc<Self>, documents: &Documents) {
         let start = async || {
-            let task = carry(Arc::clone(self), documents.clone());
+            let (questions, asked) = mpsc::channel(MAX_QUESTIONS);
+            let task = carry(Arc::clone(self), documents.clone(), asked);
             self.tasks.spawn_essential("the relay of automerge-repo messages", task);
             for lane in documents.lanes().all() {
-                let rooms = Arc::clone(self);
-                let receive =
-                    Box::new(move |broadcast: Broadcast| rooms.receive(&broadcast.doc, &broadcast.data));
+                let (rooms, questions) = (Arc::clone(self), questions.clone());
+                let receive = Box::new(move |broadcast| rooms.receive_broadcast(broadcast, &questions));
                 let subscribe = move |driver: &mut Driver, _| driver.on_broadcast = Some(receive);
                 let _ = lane.send(Command::Run(Box::new(subscribe))).await; // fails only if the peer has stopped
             }
@@ -295,8 +313,9 @@ fn unpack(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Delivers the messages that arrive as presence, and ends the presence of silent authors.
-async fn carry(rooms: Arc<Rooms>, documents: Documents) {
+/// Delivers the messages that arrive as presence, ends the presence of silent authors, and answers questions about missing
+/// documents.
+async fn carry(rooms: Arc<Rooms>, documents: Documents, mut asked: mpsc::Receiver<DocId>) {
     let mut events = documents.events();
     let mut look = tokio::time::interval(SHOWN);
     loop {
@@ -308,7 +327,9 @@ async fn carry(rooms: Arc<Rooms>, documents: Documents) {
                 Err(RecvError::Closed) => return,
                 Ok(_) | Err(RecvError::Lagged(_)) => {}
             },
+            Some(doc) = asked.recv() => rooms.arrivals.answer(&documents, &doc).await,
             _ = look.tick() => {
+                rooms.arrivals.forget_old_answers();
                 for (doc, end) in rooms.silent() {
                     show(&documents, &doc, vec![end]).await;
                 }
