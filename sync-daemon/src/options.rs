@@ -34,6 +34,9 @@ pub struct PeerOptions {
     /// The URL at which others reach this daemon, such as `https://example.com/crdt` behind a proxy. The daemon
     /// announces it in place of its listen address, and accepts its host name and origin.
     pub public_url: Option<String>,
+    /// How long an HTTP connection stays open between requests, from a second to a day; 75 seconds by default. It must be
+    /// longer than a load balancer keeps its idle connections. Near a limit of connections, it is at most 5 seconds.
+    pub idle_timeout: Option<Duration>,
     /// How clients are authenticated, besides with [`PeerConfig::keys`](crate::PeerConfig::keys).
     pub auth: AuthOptions,
     /// Limits for the clients of a daemon. [`Peer::set_quotas`](crate::Peer::set_quotas) changes them later.

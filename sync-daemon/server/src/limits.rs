@@ -19,6 +19,8 @@ const MAX_RESERVE: usize = 1024;
 const SPARE_GRACE: Duration = Duration::from_millis(200);
 /// How long it may keep the slot at all.
 const SPARE_LIFETIME: Duration = Duration::from_secs(10);
+/// Connections are scarce once they take this many tenths of a limit.
+const SCARCE_TENTHS: usize = 9;
 
 /// Limits the number of open connections, in total and for each client address.
 pub(crate) struct ConnectionLimits {
@@ -42,6 +44,7 @@ struct OpenConnections {
 pub(crate) struct ConnectionSlot {
     limits: Arc<ConnectionLimits>,
     address: IpAddr,
+    is_local: bool,
     spare: Option<OwnedSemaphorePermit>,
 }
 
@@ -88,13 +91,13 @@ impl ConnectionLimits {
         let mut open = self.open();
         open.total += usize::from(spare.is_none());
         *open.by_address.entry(address).or_default() += 1;
-        Some(ConnectionSlot { limits: Arc::clone(self), address, spare })
+        Some(ConnectionSlot { limits: Arc::clone(self), address, is_local, spare })
     }
 
     /// Whether no more than `all` connections fit, which this logs. An operator can change the limit of open files at any time.
     fn is_full(&self, all: usize) -> bool {
         let open_files = max_open_files();
-        let room = open_files.saturating_sub(reserve(open_files) + self.database_sockets).max(open_files / 8);
+        let room = self.room(open_files);
         if all >= self.max_total {
             warn_throttled!(all, "too many connections: refusing new ones");
         } else if all >= room {
@@ -105,6 +108,11 @@ impl ConnectionLimits {
             );
         }
         all >= room.min(self.max_total)
+    }
+
+    /// How many connections a limit of open files leaves room for.
+    fn room(&self, open_files: usize) -> usize {
+        open_files.saturating_sub(reserve(open_files) + self.database_sockets).max(open_files / 8)
     }
 
     async fn spare(&self) -> Option<OwnedSemaphorePermit> {
@@ -121,6 +129,16 @@ impl ConnectionSlot {
     /// Whether the peer was full when this connection came. It then serves one request, and only about the peer's health.
     pub(crate) fn is_spare(&self) -> bool {
         self.spare.is_some()
+    }
+
+    /// Whether a limit towards which this connection counts is nearly reached.
+    pub(crate) fn is_scarce(&self) -> bool {
+        let limits = &self.limits;
+        let is_near = |count: usize, limit: usize| count * 10 >= limit.saturating_mul(SCARCE_TENTHS);
+        let max_total = limits.room(max_open_files()).min(limits.max_total);
+        let open = limits.open();
+        let here = open.by_address.get(&self.address).copied().unwrap_or(0);
+        is_near(open.total, max_total) || !self.is_local && is_near(here, limits.max_per_address)
     }
 
     /// Returns when the connection must give its spare slot to another, so that silent ones cannot hold up health checks.
@@ -172,6 +190,28 @@ fn counted_as(address: IpAddr) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn connections_are_scarce_near_either_limit() {
+        let (limits, metrics) = (ConnectionLimits::new(20, 10, 0), Metrics::default());
+        let connect = async |address: &str, count| {
+            let mut slots = Vec::new();
+            for _ in 0..count {
+                slots.push(limits.acquire(address.parse().unwrap(), &metrics).await.unwrap());
+            }
+            slots
+        };
+        let remote = connect("192.0.2.7", 8).await;
+        assert!(!remote[0].is_scarce());
+        let ninth = connect("192.0.2.7", 1).await;
+        assert!(remote[0].is_scarce());
+        drop(ninth);
+
+        let local = connect("127.0.0.1", 9).await;
+        assert!(!local[0].is_scarce());
+        let _eighteenth = connect("192.0.2.8", 1).await;
+        assert!(local[0].is_scarce());
+    }
 
     #[test]
     fn ipv6_addresses_are_counted_by_prefix() {

@@ -3,6 +3,7 @@
 //! The [`api`](crate::api) module answers the requests, including those that upgrade to WebSocket.
 
 mod head_timer;
+mod idle;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -38,14 +39,15 @@ use crate::api::{Api, router};
 use crate::limits::{ConnectionLimits, ConnectionSlot};
 use crate::services::Services;
 use head_timer::HeadTimer;
+use idle::Idle;
 
-/// How long a client may take to begin the TLS handshake, or a request.
+/// How long a client may take to begin the TLS handshake, or its first request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The `Keep-Alive` header, which states [`HEADER_TIMEOUT`]: it also ends an idle connection.
-const KEEP_ALIVE: &str = "timeout=5";
 /// The maximum size of a request's headers, in bytes: the longest access token plus what browsers add.
 const MAX_HEADER_BYTES: usize = MAX_TOKEN + (8 << 10);
-/// How long an HTTP connection accepts requests, and how long its last response may stall after that.
+/// The age from which a response is the last on its connection, so that clients spread over daemons that have joined.
+const LIFETIME: Duration = Duration::from_secs(140);
+/// How long a response may stall, unless the idle timeout is longer.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(150);
 /// How long the client of an [`Endless`] response has to read its end when the daemon stops.
 const ENDLESS_GRACE: Duration = Duration::from_millis(250);
@@ -77,6 +79,8 @@ pub struct Settings {
     pub max_arriving: usize,
     /// How many connections may wait for their initial sync. Further ones are told to retry.
     pub max_waiting: usize,
+    /// How long an HTTP connection stays open between requests; `None` for the default.
+    pub idle_timeout: Option<Duration>,
     /// How many file descriptors the connections to a database may take.
     pub database_sockets: usize,
 }
@@ -87,11 +91,13 @@ pub struct Listener {
     settings: Settings,
     tls: Option<Arc<Identity>>,
     public_url: Option<Target>,
+    idle_timeout: Duration,
 }
 
 impl Listener {
     /// Checks the settings as [`bind`](Self::bind) does, without taking the address.
     pub fn check(settings: &Settings) -> Result<(), StartError> {
+        idle::timeout(settings.idle_timeout)?;
         Listener::prepare(settings).map(drop)
     }
 
@@ -109,11 +115,12 @@ impl Listener {
 
     /// Binds the configured address. Returns `None` if the peer does not listen.
     pub async fn bind(settings: Settings) -> Result<Option<Self>, StartError> {
+        let idle_timeout = idle::timeout(settings.idle_timeout)?;
         let (public_url, tls) = Listener::prepare(&settings)?;
         let Some(address) = settings.address else { return Ok(None) };
         let socket =
             platform::listen(address).await.map_err(|source| StartError::Listen { address, source })?;
-        Ok(Some(Listener { socket, settings, tls, public_url }))
+        Ok(Some(Listener { socket, settings, tls, public_url, idle_timeout }))
     }
 
     /// The URL that this daemon announces to others.
@@ -124,7 +131,7 @@ impl Listener {
 
     /// Starts to accept connections.
     pub fn serve(self, services: Services) -> Server {
-        let Listener { socket, settings, tls, public_url } = self;
+        let Listener { socket, settings, tls, public_url, idle_timeout } = self;
         let limits = ConnectionLimits::new(
             settings.max_connections,
             settings.max_connections_per_address,
@@ -134,7 +141,7 @@ impl Listener {
         let admission = Admission::new(settings.max_arriving, settings.max_waiting);
         let address = socket.local_addr().ok();
         let api = Arc::new(Api::new(services, policy, admission, tls));
-        let accepting = run(socket, limits, Arc::clone(&api));
+        let accepting = run(socket, limits, Arc::clone(&api), idle_timeout);
         let task =
             tokio::spawn(api.services().tasks.supervisor().watch("the accept loop".to_owned(), accepting));
         Server { api, address, accepting: Mutex::new(Some(task)) }
@@ -177,6 +184,8 @@ impl Server {
 
     fn abort(&self) -> Option<JoinHandle<()>> {
         self.api.close();
+        // Starting to drain ends the idle connections, which would keep the peer's parts alive.
+        self.api.drain().now_or_never();
         self.accepting.lock().unwrap_or_else(PoisonError::into_inner).take().inspect(JoinHandle::abort)
     }
 }
@@ -188,26 +197,38 @@ impl Drop for Server {
 }
 
 /// Accepts connections until the peer stops.
-async fn run(socket: TcpListener, limits: Arc<ConnectionLimits>, api: Arc<Api>) {
+async fn run(socket: TcpListener, limits: Arc<ConnectionLimits>, api: Arc<Api>, idle_timeout: Duration) {
     let mut draining = api.draining();
     tokio::select! {
         biased;
         () = until_set(&mut draining) => {}
-        () = accept(&socket, &limits, &api) => return,
+        () = accept(&socket, &limits, &api, idle_timeout) => return,
         () = api.expire_records() => return,
     }
     drop((socket, draining));
     std::future::pending().await // the supervisor takes an early return for a failure
 }
 
-async fn accept(socket: &TcpListener, limits: &Arc<ConnectionLimits>, api: &Arc<Api>) {
+async fn accept(
+    socket: &TcpListener,
+    limits: &Arc<ConnectionLimits>,
+    api: &Arc<Api>,
+    idle_timeout: Duration,
+) {
     let documents = &api.services().documents;
     loop {
         match socket.accept().await {
             Ok(_) if documents.is_stopped() => return,
             Ok((stream, address)) => {
                 let Some(slot) = limits.acquire(address.ip(), documents.metrics()).await else { continue };
-                tokio::spawn(serve_connection(stream, address, Arc::clone(api), api.draining(), slot));
+                tokio::spawn(serve_connection(
+                    stream,
+                    address,
+                    Arc::clone(api),
+                    api.draining(),
+                    slot,
+                    idle_timeout,
+                ));
             }
             Err(error) => {
                 // Something else has most likely used up the file descriptors. Open connections continue.
@@ -239,9 +260,12 @@ async fn serve_connection(
     api: Arc<Api>,
     draining: watch::Receiver<bool>,
     slot: ConnectionSlot,
+    idle_timeout: Duration,
 ) {
     let _ = stream.set_nodelay(true);
     let (is_spare, slot, has_asked) = (slot.is_spare(), Arc::new(slot), AtomicBool::new(false));
+    let counted = Arc::clone(&slot);
+    let idle = Idle::new(idle_timeout, move || counted.is_scarce());
     let handle = |request| {
         has_asked.store(true, Ordering::Relaxed);
         let response = router::handle(Arc::clone(&api), request, address, Arc::clone(&slot));
@@ -257,7 +281,7 @@ async fn serve_connection(
         let stream = pulse.watch(stream);
         let opened = Instant::now();
         let served = match api.tls() {
-            None => serve_http(stream, pulse, HEADER_TIMEOUT, draining, handle).await,
+            None => serve_http(stream, pulse, HEADER_TIMEOUT, idle, draining, handle).await,
             Some(tls) => {
                 let stalled = pulse.stalled_handshake(HEADER_TIMEOUT);
                 let stream = match unless(stalled, tls.acceptor().accept(stream)).await {
@@ -265,9 +289,9 @@ async fn serve_connection(
                     Some(Err(error)) => return tracing::debug!(%address, %error, "TLS handshake failed"),
                     None => return,
                 };
-                // The handshake has shown how long a response and the next request may be on their way.
-                let idle = NEXT_SIGN_WITHIN.min(HEADER_TIMEOUT + 2 * opened.elapsed());
-                serve_http(stream, pulse, idle, draining, handle).await
+                // The handshake has shown how long the first request may be on its way.
+                let first = NEXT_SIGN_WITHIN.min(HEADER_TIMEOUT + 2 * opened.elapsed());
+                serve_http(stream, pulse, first, idle, draining, handle).await
             }
         };
         if let Err(error) = served {
@@ -282,38 +306,43 @@ async fn serve_connection(
 }
 
 /// Answers requests until the client disconnects or upgrades to WebSocket, which continues in another task.
-/// The timeouts drop clients that do not read their response.
+/// The first request must begin within `first`. The timeouts also drop clients that do not read their response.
 async fn serve_http<F: Future<Output = Response>>(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     pulse: Pulse,
-    idle: Duration,
+    first: Duration,
+    idle: Idle,
     mut draining: watch::Receiver<bool>,
     handle: impl Fn(hyper::Request<Incoming>) -> F,
 ) -> hyper::Result<()> {
     let mut http = http1::Builder::new();
-    http.timer(HeadTimer::new(pulse.clone(), idle));
-    http.header_read_timeout(idle).max_buf_size(MAX_HEADER_BYTES);
+    http.timer(HeadTimer::new(pulse.clone(), first, idle.clone()));
+    http.header_read_timeout(first).max_buf_size(MAX_HEADER_BYTES);
     http.auto_date_header(false); // an upgrade needs none, and the router adds it to all other responses
     let (progress, opened) = (Arc::new(Progress::default()), Instant::now());
     let service = service_fn(|request| {
-        let response = handle(request).map(move |response| announce_keep_alive(response, opened.elapsed()));
+        let idle = idle.clone();
+        let response =
+            handle(request).map(move |response| announce_keep_alive(response, opened.elapsed(), &idle));
         Arc::clone(&progress).track(response)
     });
     let mut served = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
+    // An idle connection is as silent as a stalled one, and must not be taken for it.
+    let patience = HTTP_TIMEOUT.max(idle.longest());
+    let mut stalled = pin!(async {
+        pulse.silence(patience).await;
+        while progress.has_advanced() {
+            pulse.silence(patience).await;
+        }
+    });
     tokio::select! {
         biased;
         end = served.as_mut() => return end,
-        _ = tokio::time::timeout(HTTP_TIMEOUT, until_set(&mut draining)) => {}
+        () = stalled.as_mut() => return Ok(()),
+        () = until_set(&mut draining) => {}
     }
     served.as_mut().graceful_shutdown();
-    let stalled = async {
-        pulse.silence(HTTP_TIMEOUT).await;
-        while progress.has_advanced() {
-            pulse.silence(HTTP_TIMEOUT).await;
-        }
-    };
     let abandoned = async {
-        until_set(&mut draining).await;
         tokio::time::sleep(ENDLESS_GRACE).await;
         while !progress.is_endless.load(Ordering::Relaxed) {
             tokio::time::sleep(ENDLESS_GRACE).await;
@@ -329,16 +358,15 @@ async fn serve_http<F: Future<Output = Response>>(
 
 /// Tells the client how long it may use a connection of this age again. Otherwise its pool could send a request just
 /// as the connection is closed, and could not know whether that request has run.
-fn announce_keep_alive(mut response: Response, age: Duration) -> Response {
+fn announce_keep_alive(mut response: Response, age: Duration, idle: &Idle) -> Response {
     if response.headers().contains_key(header::CONNECTION) {
         return response;
     }
-    let (name, value) = if age + 2 * HEADER_TIMEOUT < HTTP_TIMEOUT {
-        ("keep-alive", KEEP_ALIVE)
-    } else {
-        ("connection", "close")
-    };
-    response.headers_mut().insert(name, HeaderValue::from_static(value));
+    if age >= LIFETIME {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    } else if let Ok(timeout) = HeaderValue::try_from(format!("timeout={}", idle.current().as_secs())) {
+        response.headers_mut().insert("keep-alive", timeout);
+    }
     response
 }
 
@@ -389,7 +417,61 @@ mod tests {
         handle: impl Fn(Request<Incoming>) -> F,
     ) -> hyper::Result<()> {
         let pulse = Pulse::default();
-        serve_http(pulse.watch(stream), pulse, HEADER_TIMEOUT, draining.subscribe(), handle).await
+        let idle = Idle::new(idle::timeout(None).unwrap(), || false);
+        serve_http(pulse.watch(stream), pulse, HEADER_TIMEOUT, idle, draining.subscribe(), handle).await
+    }
+
+    /// Sends a request after each of these pauses, in seconds. Returns the last response, and for how many seconds the
+    /// connection stays open after it.
+    async fn stay_idle(idle: Idle, pauses: &[u64]) -> (String, u64) {
+        let (draining, (near, mut far)) = (watch::Sender::new(false), tokio::io::duplex(1 << 10));
+        let handle = |_| std::future::ready(response::text(StatusCode::OK, ""));
+        let pulse = Pulse::default();
+        let served = serve_http(pulse.watch(near), pulse, HEADER_TIMEOUT, idle, draining.subscribe(), handle);
+        let ask = async {
+            let mut response = Vec::with_capacity(1 << 10);
+            for pause in pauses {
+                tokio::time::sleep(Duration::from_secs(*pause)).await;
+                far.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+                response.clear();
+                far.read_buf(&mut response).await.unwrap();
+            }
+            let answered = Instant::now();
+            far.read_to_end(&mut Vec::new()).await.unwrap();
+            (String::from_utf8(response).unwrap(), answered.elapsed().as_secs())
+        };
+        tokio::join!(served, ask).1
+    }
+
+    /// Idle connections were closed after five seconds, while a load balancer still sent requests over them.
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_of_any_age_stays_open_for_the_announced_time() {
+        for (setting, seconds) in [(None, 75), (Some(2), 2), (Some(620), 620)] {
+            let timeout = idle::timeout(setting.map(Duration::from_secs)).unwrap();
+            let pause = (seconds - 1).min(69);
+            for pauses in [&[0][..], &[0, pause, pause]] {
+                let (response, open) = stay_idle(Idle::new(timeout, || false), pauses).await;
+                assert!(response.contains(&format!("keep-alive: timeout={seconds}\r\n")), "{response}");
+                assert_eq!(open, seconds);
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_without_a_request_is_closed_early() {
+        let (_, open) = stay_idle(Idle::new(Duration::from_secs(75), || false), &[]).await;
+        assert_eq!(open, HEADER_TIMEOUT.as_secs());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_connection_makes_room_when_connections_become_scarce() {
+        for (scarce_after, announced, seconds) in [(0, 5, 5), (18, 75, 20)] {
+            let scarce_from = Instant::now() + Duration::from_secs(scarce_after);
+            let idle = Idle::new(Duration::from_secs(75), move || Instant::now() >= scarce_from);
+            let (response, open) = stay_idle(idle, &[0]).await;
+            assert!(response.contains(&format!("keep-alive: timeout={announced}\r\n")), "{response}");
+            assert_eq!(open, seconds);
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -471,10 +553,7 @@ mod tests {
                 if head.contains("connection: close") {
                     return opened.elapsed();
                 }
-                assert!(
-                    head.contains(&format!("keep-alive: timeout={}", HEADER_TIMEOUT.as_secs())),
-                    "{head}"
-                );
+                assert!(head.contains("keep-alive: timeout=75"), "{head}");
                 tokio::time::sleep(HEADER_TIMEOUT - Duration::from_millis(100)).await;
             }
         };

@@ -245,6 +245,7 @@ fn server_settings(
         max_connections_per_address: config.max_connections_per_address,
         max_arriving: config.max_arriving,
         max_waiting: config.max_waiting,
+        idle_timeout: options.idle_timeout,
         #[cfg(feature = "fleet")]
         database_sockets: options.store.as_ref().map_or(0, crate::fleet::StoreUrl::max_sockets),
         #[cfg(not(feature = "fleet"))]

@@ -95,6 +95,12 @@ pub enum StartError {
         /// What cannot be used, and why.
         reason: String,
     },
+    /// A setting of the HTTP server cannot be used.
+    #[error("{reason}")]
+    Http {
+        /// What cannot be used, and why.
+        reason: String,
+    },
     /// The decider is not valid, or does not fit the other settings.
     #[error("{reason}")]
     Decider {

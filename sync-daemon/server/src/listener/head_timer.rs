@@ -1,26 +1,37 @@
-//! [`HeadTimer`]: makes hyper wait for the head of a request for as long as that is arriving.
+//! [`HeadTimer`]: makes hyper wait for a request until the connection has been idle for too long, and for its head for as long
+//! as that is arriving.
 
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use hyper::rt::{Sleep, Timer};
 use sync_daemon_engine::internal::net::pulse::Pulse;
 
+use super::idle::Idle;
+
 /// hyper's HTTP/1 server uses its timer for nothing else, so this one ignores the times that it is given.
 pub(super) struct HeadTimer {
     pulse: Pulse,
-    /// How long the connection may be idle before a request begins.
-    idle: Duration,
+    /// How long the first request may take to begin.
+    first: Duration,
+    /// The same for the requests after it.
+    idle: Idle,
+    has_started: AtomicBool,
 }
 
 impl HeadTimer {
-    pub(super) fn new(pulse: Pulse, idle: Duration) -> Self {
-        HeadTimer { pulse, idle }
+    pub(super) fn new(pulse: Pulse, first: Duration, idle: Idle) -> Self {
+        HeadTimer { pulse, first, idle, has_started: AtomicBool::new(false) }
     }
 
     fn start(&self) -> Pin<Box<dyn Sleep>> {
-        Box::pin(Stalled(Box::pin(self.pulse.stalled_handshake(self.idle))))
+        if self.has_started.swap(true, Ordering::Relaxed) {
+            Box::pin(Stalled(Box::pin(self.idle.expired(&self.pulse))))
+        } else {
+            Box::pin(Stalled(Box::pin(self.pulse.stalled_handshake(self.first))))
+        }
     }
 }
 

@@ -97,6 +97,10 @@ pub(super) struct Settings {
     #[arg(long, value_name = "N", env = "SYNC_MAX_PER_ADDRESS", help_heading = NETWORK)]
     #[arg(default_value_t = 1000)]
     pub(super) max_per_address: usize,
+    /// How long an HTTP connection stays open between requests, from 1s to 1d. Keep it above the time for which
+    /// your load balancer keeps idle connections [default: 75s]
+    #[arg(long, value_name = "DURATION", value_parser = crate::input::duration, help_heading = NETWORK)]
+    pub(super) idle_timeout: Option<Duration>,
 
     /// Directory to store documents in [default: sync-daemon in $XDG_DATA_HOME, else in $HOME/.local/share,
     /// else in %APPDATA% on Windows]

@@ -185,6 +185,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     options.mesh = settings.mesh;
     options.no_compression = settings.no_compression;
     options.keepalive = settings.keepalive;
+    options.idle_timeout = settings.idle_timeout;
     options.send_first = settings.send_first.clone();
     options.devices.listen = settings.pair_listen;
     options.devices.addresses.clone_from(&settings.pair_addresses);
