@@ -26,7 +26,11 @@ spec:
           ports:
             - { name: http, containerPort: 7420 }
           env:
-            - { name: SYNC_HOSTS, value: "sync.example,sync-daemon" }
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # Your public name, and the names of the Service. Change cluster.local if your cluster has another domain.
+            - name: SYNC_HOSTS
+              value: "sync.example,sync-daemon,sync-daemon.$(POD_NAMESPACE),sync-daemon.$(POD_NAMESPACE).svc,sync-daemon.$(POD_NAMESPACE).svc.cluster.local"
             - { name: SYNC_ORIGINS, value: "https://notes.example" }
             - name: SYNC_STORE
               valueFrom: { secretKeyRef: { name: sync-daemon, key: store } }
