@@ -69,6 +69,14 @@ def native_forms_and_versions() -> None:
     call(204, "delete_version", name, id=version)
 
 
+def rooms() -> None:
+    name = "yjs/page"
+    call(204, "send_message", name, body=models.SendMessageBody(payload="published", subject="ada"))
+    assert "event: end" in call(200, "listen_to_room", name, wait=0)
+    assert "event: end" in call(200, "listen_to_rooms", wait=0)
+    assert call(200, "get_presence", name).connections == []
+
+
 def attachments() -> None:
     name, first, second = "notes/b", b"\xff\x00first", b"second"
     added = call(200, "add_attachment", name, body=file(first)).hash_
@@ -116,6 +124,7 @@ def administration() -> None:
 
 documents()
 native_forms_and_versions()
+rooms()
 attachments()
 leases()
 administration()

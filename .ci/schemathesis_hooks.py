@@ -35,8 +35,12 @@ def before_call(_context: HookContext, case: Case[Any], _kwargs: dict[str, objec
         case.headers.pop("If-Match", None)
         case.headers.pop("If-None-Match", None)
 
+    if case.path.startswith("/v1/messages"):
+        # Only GET takes `wait`, without which its stream would never end.
+        if case.method.upper() != "POST":
+            case.query["wait"] = MAX_WAIT_SECONDS
     # Of the requests for leases, only POST takes `wait`.
-    if case.path != "/v1/lease/{name}" or case.method.upper() == "POST":
+    elif case.path != "/v1/lease/{name}" or case.method.upper() == "POST":
         shorten_wait(case.query)
     if case.path == "/v1/command/{name}" and isinstance(case.body, dict):
         shorten_wait(case.body)

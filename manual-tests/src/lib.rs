@@ -67,6 +67,7 @@ pages! {
     replication: "docs/replication.md",
     retention: "docs/retention.md",
     rich_text_format: "docs/rich-text-format.md",
+    rooms: "docs/rooms.md",
     scaling: "docs/scaling.md",
     security: "docs/security.md",
     store: "docs/store.md",

@@ -26,6 +26,7 @@ mod devices;
 pub(crate) mod docs;
 mod dropped;
 mod etag;
+mod event_stream;
 mod forward;
 #[cfg_attr(not(feature = "gateways"), path = "api/no_gateways.rs")]
 mod gateways;
@@ -109,6 +110,9 @@ pub fn describe_routes() -> Vec<String> {
     routes().map(describe).collect()
 }
 
+/// The path for the stateless messages of a room, which the name of its document follows.
+const MESSAGES: &str = "/v1/messages/";
+
 const ROUTES: &[Route] = &[
     route(Get, Exact("/healthz"), Public, |r| health::live(r).boxed()),
     route(Get, Exact("/readyz"), Optional, |r| health::ready(r).boxed()),
@@ -128,6 +132,13 @@ const ROUTES: &[Route] = &[
     ]),
     route(Post, Prefix(sync_daemon_services::internal::command::ROUTE), Token, |r| command::post(r).boxed())
         .taking(&["lease", "fence"]),
+    route(Get, Exact("/v1/messages"), Token, |r| gateways::listen_to_rooms(r).map(write::either).boxed())
+        .taking(&["prefix", "wait"]),
+    route(Get, Prefix(MESSAGES), Token, |r| gateways::listen_to_room(r).map(write::either).boxed())
+        .taking(&["wait"]),
+    route(Post, Prefix(MESSAGES), Token, |r| gateways::send_message(r).map(write::either).boxed()),
+    route(Get, Prefix("/v1/presence/"), Token, |r| gateways::get_presence(r).map(write::either).boxed())
+        .taking(&["wait"]),
     // WebSocket endpoints. Hocuspocus clients send their tokens after the upgrade.
     route(Get, Endpoint(sync::ROUTE), Token, |r| sync::connect(r).boxed()).taking_any(),
     route(Get, Endpoint("/automerge-repo"), Gateway, |r| gateways::connect_automerge_repo(r).boxed())

@@ -12,6 +12,7 @@ pub(crate) mod admit;
 pub(crate) mod automerge_repo;
 mod fanout;
 pub(crate) mod hocuspocus;
+pub(crate) mod hub;
 mod own_ids;
 pub(crate) mod strays;
 pub(crate) mod yjs;

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | a JSON Web Token (RFC 7519) signed with a shared secret | `keys` | `key_file`, `grant`, `separate_rights` |
 //! | a token of an identity provider | `provider` | `key_cache`, `key_set`, `discovery`, `mapping`, `pattern` |
-//! | any other token, or cookies | `backend`, which asks the app | `endpoint`, `question`, `consultation` |
+//! | any other token, cookies or a query | `backend`, which asks the app | `forwarded`, `endpoint`, `question`, `consultation` |
 //!
 //! The backend can also be asked about signed tokens. [`revocations`] apply to all three.
 
@@ -19,6 +19,7 @@ mod consultation;
 mod denied;
 mod discovery;
 mod endpoint;
+mod forwarded;
 mod grant;
 mod key_cache;
 mod key_file;
@@ -45,6 +46,7 @@ use sync_daemon_store::internal::platform;
 pub use authenticator::Authenticator;
 use claims::Claims;
 pub use denied::Denied;
+pub use forwarded::Forwarded;
 pub(crate) use grant::interest;
 pub use grant::{BadGrant, Grant, Rights};
 use key_set::PublicKey;

@@ -167,6 +167,7 @@ describe('team documents', { concurrency: true }, () => {
       [`POST /v1/restore/${name}?id=first`], [`DELETE /v1/version/${name}?id=first`],
       [`POST /v1/attachments/${name}`, SECRET, 'text/plain'], [`PUT /v1/attachment/${hash}/${name}`, SECRET, 'text/plain'], [`GET /v1/attachments/${name}`],
       [`GET /v1/attachment/${hash}/${name}`], [`DELETE /v1/attachment/${hash}/${name}`],
+      [`POST /v1/messages/yjs/${name}`, { payload: SECRET }], [`GET /v1/messages/yjs/${name}?wait=0`], [`GET /v1/presence/yjs/${name}`],
       [`POST /v1/lease/${name}`], [`GET /v1/lease/${name}`], [`PUT /v1/lease/${name}?fence=1`], [`DELETE /v1/lease/${name}?fence=1`],
       [`DELETE /v1/doc/${name}2`], [`POST /v1/reuse/${name}3`],
     ]
@@ -181,7 +182,7 @@ describe('team documents', { concurrency: true }, () => {
     const routes = Object.entries(paths).flatMap(([path, item]) => Object.keys(item).filter(key => key !== 'parameters').map(method => `${method.toUpperCase()} ${path}`))
     for (const route of routes) {
       if (route.includes('{name}')) assert.ok(requests.some(([line]) => line.startsWith(route.split('{')[0])), `${route} is not tried`)
-      else assert.doesNotMatch((await call(daemon, bob, route)).text, /acme/, route)
+      else assert.doesNotMatch((await call(daemon, bob, route === 'GET /v1/messages' ? `${route}?wait=0` : route)).text, /acme/, route)
     }
     assert.match((await call(daemon, amy, 'GET /v1/changes')).text, /teams\/acme\/plan/)
     assert.deepEqual(await listed(daemon, ada), [name, `${name}2`, `yjs/${name}`])

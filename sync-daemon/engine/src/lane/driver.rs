@@ -250,8 +250,8 @@ pub struct Driver {
     /// Where the lane reports counts and timings.
     pub metrics: Metrics,
     events: Events,
-    /// Receives the broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
-    pub on_broadcast: Option<Box<dyn Fn(Broadcast) + Send>>,
+    /// Each receives all broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
+    pub on_broadcast: Vec<Box<dyn Fn(Broadcast) + Send>>,
     commands: mpsc::WeakSender<Command>,
 }
 
@@ -296,7 +296,7 @@ impl Driver {
             suspects: setup.suspects,
             names: setup.names,
             refused_attachment: None,
-            on_broadcast: None,
+            on_broadcast: Vec::new(),
             lane,
             node,
             store,

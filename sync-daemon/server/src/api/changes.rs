@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::docs::wait_time;
 use super::problem::Problem;
 use super::response::{self, Response};
-use super::{Auth, Method, Path, Request, Route, route};
+use super::{Auth, Method, Path, Request, Route, event_stream, route};
 use reader::{Reader, Stop};
 
 pub(super) const ROUTES: &[Route] =
@@ -33,7 +33,7 @@ async fn get(request: Request) -> Response {
     if let Err(refusal) = super::listing::check_listable(&request) {
         return *refusal;
     }
-    let is_stream = request.accepts(events::MEDIA_TYPE);
+    let is_stream = request.accepts(event_stream::MEDIA_TYPE);
     let (mut query, wait) = match query(&request).await.and_then(|query| Ok((query, wait(&request)?))) {
         Ok(parameters) => parameters,
         Err(problem) => return problem.into(),

@@ -1,4 +1,8 @@
-//! The handlers of the gateways' routes: each upgrades a request to WebSocket and starts its protocol.
+//! The handlers of the gateways' routes: each upgrades a request to WebSocket and starts its protocol. Those in [`rooms`]
+//! are for the app's backend.
+
+mod message_stream;
+mod rooms;
 
 use std::sync::Arc;
 
@@ -10,15 +14,18 @@ use tokio_tungstenite::WebSocketStream;
 
 use crate::api::response::{self, Response};
 use crate::api::{self, Request, docs};
+use crate::gateway::hub::{Hub, Member};
 use crate::gateway::{MAX_MESSAGE, admit, automerge_repo, hocuspocus, refuse, strays, yjs};
 use crate::services::Services;
 use crate::upgrade::Socket;
+pub(crate) use rooms::{get_presence, listen_to_room, listen_to_rooms, send_message};
 
 /// The rooms in which the gateway clients of one peer meet. Both Yjs providers use the same rooms.
 #[derive(Debug)]
 pub(crate) struct Gateways {
     automerge_repo: Arc<automerge_repo::Rooms>,
     yjs: Arc<yjs::Rooms>,
+    hub: Arc<Hub>,
 }
 
 impl Gateways {
@@ -26,6 +33,7 @@ impl Gateways {
         Gateways {
             automerge_repo: Arc::new(automerge_repo::Rooms::new(services.tasks.clone())),
             yjs: Arc::new(yjs::Rooms::new(services.tasks.clone(), services.keep_deleted.clone())),
+            hub: Hub::start(services.documents.clone(), services.tasks.clone()),
         }
     }
 }
@@ -45,18 +53,13 @@ pub(crate) async fn connect_automerge_repo(request: Request) -> Response {
 /// `/hocuspocus`. The client sends an access token for each document, and is admitted after the first one.
 pub(crate) async fn connect_hocuspocus(request: Request) -> Response {
     let (documents, rooms) = (request.documents().clone(), Arc::clone(&request.gateways().yjs));
-    let (admission, login) = (
-        request.admission().clone(),
-        hocuspocus::Login::new(
-            &request.services().authenticator,
-            request.headers(),
-            request.caller().clone(),
-        ),
-    );
+    let (admission, hub) = (request.admission().clone(), Arc::clone(&request.gateways().hub));
+    let authenticator = request.services().authenticator.clone();
+    let login = hocuspocus::Login::new(authenticator, request.forwarded(), request.caller().clone());
     let granted = if login.is_required() { Granted::default() } else { Granted::everything() };
     request.upgrade(granted, |socket| async move {
         let (ws, wire) = open(socket).await;
-        hocuspocus::serve(ws, wire, documents, rooms, login, admission).await;
+        hocuspocus::serve(ws, wire, documents, rooms, hub, login, admission).await;
     })
 }
 
@@ -74,10 +77,11 @@ pub(crate) async fn connect_y_websocket(request: Request) -> Response {
         Err(denied) => Err(denied.into()),
     };
     let (documents, rooms) = (request.documents().clone(), Arc::clone(&request.gateways().yjs));
-    let admission = request.admission().clone();
+    let (admission, hub) = (request.admission().clone(), Arc::clone(&request.gateways().hub));
     match admitted {
-        Ok((doc, granted)) => request.upgrade(granted, |socket| async move {
+        Ok((doc, granted)) => request.upgrade(granted.clone(), |socket| async move {
             let (ws, wire) = open_when_admitted(socket, &admission).await;
+            let _membership = hub.join(&doc, Member::y_websocket(granted));
             yjs::serve(ws, wire, documents, rooms, doc).await;
         }),
         // A browser hides the status of a failed upgrade from the app, so the refusal is a close frame.

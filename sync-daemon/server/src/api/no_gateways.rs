@@ -4,10 +4,13 @@ use hyper::StatusCode;
 
 use crate::api::Request;
 use crate::api::response::{Response, text};
+use crate::api::write::Handled;
 use crate::services::Services;
 
 pub(crate) use {
     refuse as connect_automerge_repo, refuse as connect_hocuspocus, refuse as connect_y_websocket,
+    refuse_room as get_presence, refuse_room as listen_to_room, refuse_room as listen_to_rooms,
+    refuse_room as send_message,
 };
 
 #[derive(Debug)]
@@ -21,6 +24,10 @@ impl Gateways {
 
 pub(crate) fn refuse_unknown_path(request: Request) -> Response {
     super::no_route(&request)
+}
+
+pub(crate) async fn refuse_room(request: Request) -> Handled {
+    Ok(refuse(request).await)
 }
 
 pub(crate) async fn refuse(_: Request) -> Response {

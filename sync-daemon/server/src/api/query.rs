@@ -38,6 +38,16 @@ pub(super) fn check_names(query: &str, known: &[&str], advice: Option<&str>) -> 
     Err(Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail))
 }
 
+/// The part of a query that is meant for the app's backend, still encoded. The access token is not, since the backend gets the
+/// one that counts in a header. Neither are the `known` parameters of the route, which would defeat the cache of its answers.
+pub(super) fn for_backend(query: &str, known: &[&str]) -> String {
+    let is_foreign = |pair: &&str| {
+        let name = pair.split_once('=').map_or(*pair, |(name, _)| name);
+        !pair.is_empty() && name != "access_token" && !known.contains(&name)
+    };
+    Vec::from_iter(query.split('&').filter(is_foreign)).join("&")
+}
+
 /// Decodes percent-encoding. Invalid escapes stay as they are, because browsers do not encode a lone `%`.
 pub(super) fn decode_percent(s: &str) -> String {
     percent_decode_str(s).decode_utf8().map_or_else(|_| s.to_owned(), Cow::into_owned)

@@ -5,12 +5,12 @@ use sync_daemon_services::internal::auth::{Action, Denied, Question};
 use sync_daemon_services::internal::lease::remote::ROUTE as LEASE_ROUTE;
 
 use super::response::{self, Response};
-use super::{Auth, Method, Path, Request, Route, attachments, docs, forward, versions};
+use super::{Auth, MESSAGES, Method, Path, Request, Route, attachments, docs, forward, versions};
 
 /// The question about a request for this route. `tail` is the part of its path after the route's prefix.
 pub(super) fn of(route: &Route, tail: &str) -> Question {
     let prefix = match route.path {
-        Path::Exact("/v1/docs" | "/v1/changes") => return Question::List,
+        Path::Exact("/v1/docs" | "/v1/changes" | "/v1/messages") => return Question::List,
         Path::Endpoint("/sync") => return Question::Link,
         Path::Prefix("/v1/docs/") if tail.is_empty() => return Question::List,
         Path::Prefix("/yjs/") => return Question::about(&format!("yjs/{tail}"), Action::Open),
@@ -18,6 +18,7 @@ pub(super) fn of(route: &Route, tail: &str) -> Question {
         _ => return Question::Identify,
     };
     let action = match (route.method, prefix) {
+        (_, MESSAGES) => Action::Write,
         (Method::Get, _) => Action::Read,
         (Method::Delete, docs::ROUTE | versions::ONE) => Action::Delete,
         _ => Action::Write,

@@ -13,7 +13,7 @@ use sync_daemon_engine::internal::net::admission::Admission;
 use sync_daemon_engine::internal::net::budget::Permit;
 use sync_daemon_engine::internal::store_handle::StoreHandle;
 use sync_daemon_engine::internal::wire::clients::Protocol;
-use sync_daemon_services::internal::auth::{Denied, Question};
+use sync_daemon_services::internal::auth::{Denied, Forwarded, Question};
 use sync_daemon_services::internal::bases::Bases;
 use sync_daemon_store::internal::error::PeerError;
 
@@ -60,7 +60,9 @@ impl Request {
             Err(Denied::NoToken)
         } else {
             let question = route.map_or(Question::Identify, |route| question::of(route, &tail));
-            authenticator.check(access_token(&http).as_deref(), http.headers(), &question).await
+            let known = route.and_then(|route| route.parameters).unwrap_or_default();
+            let forwarded = forwarded(&api, &http, known);
+            authenticator.check(access_token(&http).as_deref(), &forwarded, &question).await
         };
         Request { api, http, caller, slot, tail, holder: None, granted }
     }
@@ -259,6 +261,11 @@ impl Request {
         self.http.headers()
     }
 
+    /// What the app's backend gets to see of the request for a socket, whose tokens come later.
+    pub(super) fn forwarded(&self) -> Forwarded {
+        forwarded(&self.api, &self.http, &[])
+    }
+
     pub(crate) fn admission(&self) -> &Admission {
         &self.api.admission
     }
@@ -315,6 +322,12 @@ impl Request {
         });
         handshake
     }
+}
+
+/// What the app's backend gets to see of a request for a route with these `known` parameters.
+fn forwarded<B>(api: &Api, request: &hyper::Request<B>, known: &[&str]) -> Forwarded {
+    let query = query::for_backend(request.uri().query().unwrap_or_default(), known);
+    api.services.authenticator.forwarded(request.headers(), &query)
 }
 
 /// The access token in the `Authorization` header or, without one, in the query.

@@ -1,15 +1,16 @@
 //! Yjs clients with the Hocuspocus provider; each connection may be about many documents.
 //!
 //! The messages are those of y-websocket (`yjs.rs`), prefixed with the document's name. The client first shows an access token,
-//! and it is told when its changes are on disk.
+//! and it is told when its changes are on disk. It can also exchange [`stateless`] messages with the app's backend.
 
 mod admissions;
+mod stateless;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdt::codec::Writer;
+use crdt::codec::{DecodeError, Reader, Writer};
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
 use crdt::yjs::Hocuspocus;
@@ -24,11 +25,13 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval};
 use tokio_tungstenite::WebSocketStream;
 
+use super::hub::{Backlog, Hub, Member};
 use super::strays::{Greeting, Library};
 use super::yjs::{self, Rooms, Source, Way};
 use super::{every, log_refusal};
 pub(crate) use admissions::Login;
 use admissions::{Admissions, Checked, Frame};
+use stateless::STATELESS;
 
 /// The name of the library, for the log.
 const CLIENT: &str = "Hocuspocus";
@@ -61,6 +64,7 @@ pub(crate) async fn serve(
     wire: Arc<Wire>,
     documents: Documents,
     rooms: Arc<Rooms>,
+    hub: Arc<Hub>,
     login: Login,
     admission: Admission,
 ) {
@@ -71,6 +75,8 @@ pub(crate) async fn serve(
         admissions: Admissions::new(login, documents.clone()),
         documents,
         rooms,
+        hub,
+        backlog: Backlog::default(),
         sends_tokens: false,
         admission,
         open: SortedMap::new(),
@@ -89,6 +95,9 @@ struct Client {
     way: Way,
     documents: Documents,
     rooms: Arc<Rooms>,
+    hub: Arc<Hub>,
+    /// Room for the stateless messages that wait for the client.
+    backlog: Backlog,
     admissions: Admissions,
     /// Whether the client has sent a token, which may have been empty.
     sends_tokens: bool,
@@ -121,6 +130,7 @@ struct About {
     granted: watch::Receiver<Granted>,
     /// One timer serves all calls of `next`, which is called again after each message to the client.
     look: Interval,
+    stateless: stateless::Sender,
 }
 
 impl About {
@@ -134,6 +144,7 @@ impl Source for About {
     async fn next(&mut self) -> Result<Option<Bytes>, End> {
         // The caller may cancel this call at any time, and a message may arrive after the token was revoked.
         self.check_token()?;
+        self.stateless.flush().await;
         self.room = None;
         let next = tokio::select! {
             biased;
@@ -142,6 +153,13 @@ impl Source for About {
         };
         self.check_token()?;
         match next {
+            // It is sent by the next call, which comes after the edits before it were applied.
+            Some(Some((message, room))) if message.starts_with(&[STATELESS]) => {
+                self.room = Some(room);
+                let subject = self.granted.borrow().subject().cloned();
+                self.stateless.take(message, subject.as_ref());
+                Ok(None)
+            }
             Some(Some((message, room))) => {
                 self.room = Some(room);
                 Ok(Some(message))
@@ -247,18 +265,24 @@ impl Client {
                 self.admissions.start(name, &[]);
                 self.admissions.hold(name, (frame.clone(), permit));
             }
-            Hocuspocus::Messages(messages) => {
-                if let Some(open) = self.open.get(name) {
-                    let bytes = messages.len().min(MAX_WAITING_BYTES) as u32;
-                    if let Ok(room) = Arc::clone(&self.room).acquire_many_owned(bytes).await {
-                        let waiting = (frame.slice_ref(messages), (room, permit));
-                        let _ = open.messages.send(waiting).await; // an ended exchange reports the reason itself
-                    }
-                }
+            Hocuspocus::Messages(messages) => self.queue(name, (frame.slice_ref(messages), permit)).await,
+            Hocuspocus::Stateless if self.open.contains_key(name) => {
+                let message = without_name(&frame).map_err(|error| Code::Invalid.because(error))?;
+                self.queue(name, (frame.slice_ref(message), permit)).await;
             }
-            _ => {} // for server-side extensions, which do not exist here
+            Hocuspocus::Stateless => self.admissions.hold_early(name, (frame.clone(), permit)),
+            _ => {}
         }
         Ok(())
+    }
+
+    /// Passes a message to the exchange about its document, if that is open.
+    async fn queue(&self, name: &[u8], (message, permit): Frame) {
+        let Some(open) = self.open.get(name) else { return };
+        let bytes = message.len().min(MAX_WAITING_BYTES) as u32;
+        if let Ok(room) = Arc::clone(&self.room).acquire_many_owned(bytes).await {
+            let _ = open.messages.send((message, (room, permit))).await; // an ended exchange reports the reason itself
+        }
     }
 
     /// Answers a token, and handles the messages that have waited for that.
@@ -302,24 +326,42 @@ impl Client {
         }
         let may_write = granted.writes(&doc) && self.documents.check_writable(&doc).is_ok();
         let may = if may_write { READ_WRITE } else { "readonly" };
-        way.send(&says(ADMITTED, may)).await;
         if let Some(open) = self.open.get(&name).filter(|open| !open.messages.is_closed()) {
             open.granted.send_replace(granted);
+            way.send(&says(ADMITTED, may)).await;
             return;
         }
         let ((sender, messages), (grants, granted)) = (mpsc::channel(MAX_WAITING), watch::channel(granted));
+        // The client joins first, so that it gets whatever a backend sends once it has been told.
+        let (member, inbox) = Member::hocuspocus(granted.clone(), &self.backlog);
+        let membership = self.hub.join(&doc, member);
+        way.send(&says(ADMITTED, may)).await;
         self.open.insert(name.clone(), Open { messages: sender, granted: grants });
         let (documents, rooms) = (self.documents.clone(), Arc::clone(&self.rooms));
         let way = Way { granted: Some(granted.clone()), ..way };
-        let mut about = About { messages, room: None, granted, look: every(LOOK_EVERY) };
+        let allowance = way.wire.allowance(documents.quotas());
+        let stateless = stateless::Sender::new(Arc::clone(&self.hub), membership, allowance);
+        let mut about = About { messages, room: None, granted, look: every(LOOK_EVERY), stateless };
+        let delivering = stateless::deliver(inbox, way.clone());
         self.talks.spawn(async move {
-            let end = yjs::converse(&mut about, way, &documents, &rooms, &doc).await;
+            let end = tokio::select! {
+                biased;
+                end = yjs::converse(&mut about, way, &documents, &rooms, &doc) => end,
+                never = delivering => match never {},
+            };
             // The token is no longer valid, or the peer is stopping, which not all of its lanes have done yet.
             let goes_on = documents.version(&doc).await.is_ok();
             let ends_all = !goes_on || about.granted.borrow().has_expired();
             (name, end, ends_all)
         });
     }
+}
+
+/// What follows the name of the document in a frame.
+fn without_name(frame: &[u8]) -> Result<&[u8], DecodeError> {
+    let mut reader = Reader::new(frame, &[]);
+    reader.bytes()?;
+    reader.raw(reader.remaining())
 }
 
 /// The message that the edits to an open document are refused for a reason, or that they are accepted again.

@@ -14,7 +14,7 @@ use sync_daemon_engine::internal::tasks::Tasks;
 use sync_daemon_store::internal::error::StartError;
 use sync_daemon_store::internal::storage::shared::SharedStore;
 
-use super::backend::{self, Backend, Credentials};
+use super::backend::{Backend, Credentials};
 use super::claims::Jwt;
 use super::consultation::Consultation;
 use super::endpoint::Endpoint;
@@ -23,7 +23,8 @@ use super::options::MAX_LEEWAY;
 use super::provider::Providers;
 use super::revocations::{self, Revocations};
 use super::{
-    AuthOptions, Denied, Grant, Keys, Question, Rights, SeparateRights, Statement, Verified, invalid,
+    AuthOptions, Denied, Forwarded, Grant, Keys, Question, Rights, SeparateRights, Statement, Verified,
+    invalid,
 };
 use crate::metrics::Instruments;
 
@@ -122,17 +123,17 @@ impl Authenticator {
         &self.0.revocations
     }
 
-    /// The headers of a request that a later [`check`](Self::check) needs.
-    pub fn relevant_headers(&self, headers: &HeaderMap) -> HeaderMap {
-        if self.has_backend() { backend::forwarded(headers) } else { HeaderMap::new() }
+    /// What a [`check`](Self::check) needs of a request. `query` has the parameters that are meant for the app's backend.
+    pub fn forwarded(&self, headers: &HeaderMap, query: &str) -> Forwarded {
+        if self.has_backend() { Forwarded::new(headers, query) } else { Forwarded::default() }
     }
 
-    /// Returns the permissions of a client that shows this token and these request headers. They cover at least
+    /// Returns the permissions of a client that shows this token in this request. They cover at least
     /// the question. This may wait for the identity provider or the app's backend.
     pub fn check<'a>(
         &'a self,
         token: Option<&'a str>,
-        headers: &'a HeaderMap,
+        forwarded: &'a Forwarded,
         question: &'a Question,
     ) -> BoxFuture<'a, Result<Granted, Denied>> {
         Box::pin(async move {
@@ -140,7 +141,7 @@ impl Authenticator {
                 return Ok(Granted::everything());
             }
             let token = token.filter(|token| !token.is_empty());
-            let granted = self.identify(token, headers, question).await?;
+            let granted = self.identify(token, forwarded, question).await?;
             let holder = self.0.revocations.holder(&granted, token);
             if holder.is_withdrawn() {
                 return Err(Denied::Revoked);
@@ -175,7 +176,7 @@ impl Authenticator {
     async fn identify(
         &self,
         token: Option<&str>,
-        headers: &HeaderMap,
+        forwarded: &Forwarded,
         question: &Question,
     ) -> Result<Granted, Denied> {
         let verified = match token {
@@ -184,7 +185,7 @@ impl Authenticator {
         };
         let Some(backend) = &self.0.backend else { return Ok(verified?.granted) };
         let consult = async |signed: Option<&Verified>| {
-            let credentials = Credentials::new(token, headers, signed.map(|signed| &signed.claims))?;
+            let credentials = Credentials::new(token, forwarded, signed.map(|signed| &signed.claims))?;
             Consultation::begin(backend, &credentials, signed.map(|signed| &signed.granted), question).await
         };
         match verified {

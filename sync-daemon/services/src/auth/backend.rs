@@ -1,4 +1,4 @@
-//! [`Backend`]: asks the app's backend what a client with a token or cookies may do.
+//! [`Backend`]: asks the app's backend what a client with a token, cookies or a query may do.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::claims::Claims;
 use super::endpoint::{self, Endpoint};
+use super::forwarded::{Forwarded, QUERY};
 use super::revocations::Withdrawals;
 use super::{Denied, Grant, MAX_TOKEN, Question, Rights, SeparateRights, Statement};
 use crate::metrics::Instruments;
@@ -32,8 +33,8 @@ const REMEMBER_FOR: Duration = Duration::from_secs(5);
 const MAX_REMEMBERED: usize = 10_000;
 /// The header with the verified claims of a signed token.
 const CLAIMS: HeaderName = HeaderName::from_static("sync-claims");
-/// A claim with more bytes than this is left out for a backend that refuses the whole header.
-const LONG_CLAIM: usize = 1024;
+/// A claim or a parameter with more bytes than this is left out for a backend that refuses the whole header.
+const LONG_VALUE: usize = 1024;
 /// An answer must have one of these, so that a page which happens to be JSON is not taken for one.
 const PERMISSIONS: [&str; 6] = ["read", "write", "sync_open", "sync_edit", "sync_admin", "sync_metrics"];
 
@@ -52,18 +53,18 @@ pub(super) struct Backend {
 pub(super) struct Credentials(HeaderMap);
 
 impl Credentials {
-    /// The backend is not asked about a client that has neither a token nor cookies.
+    /// The backend is not asked about a client that has no token, no cookies and no query.
     pub(super) fn new(
         token: Option<&str>,
-        headers: &HeaderMap,
+        forwarded: &Forwarded,
         claims: Option<&Claims>,
     ) -> Result<Self, Denied> {
-        let mut credentials = forwarded(headers);
+        let mut credentials = forwarded.headers().clone();
         if let Some(token) = token {
             let fits = token.len() <= MAX_TOKEN || claims.is_some();
             let bearer = HeaderValue::try_from(format!("Bearer {token}")).ok().filter(|_| fits);
             credentials.insert(header::AUTHORIZATION, bearer.ok_or(Denied::Unknown)?);
-        } else if !credentials.contains_key(header::COOKIE) {
+        } else if !forwarded.may_identify() {
             return Err(Denied::NoToken);
         }
         if let Some(claims) = claims {
@@ -208,21 +209,30 @@ impl Backend {
     }
 
     /// A token with many groups and its claims together exceed what Node accepts by default. Such a backend is asked again
-    /// without the long claims, which it can still read from the token.
+    /// without the long claims, which it can still read from the token, and without the long parameters of the query.
     async fn ask_within_limit(
         &self,
         mut request: HeaderMap,
         deadline: Instant,
     ) -> Result<(StatusCode, Bytes), String> {
         let answer = self.ask(request.clone(), deadline).await?;
-        if answer.0 == StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE
-            && let Some(shorter) = request.get(CLAIMS).and_then(without_long_claims)
-        {
-            warn_throttled!(url = %self.endpoint, "the backend refuses long headers; leaving long claims out of Sync-Claims");
-            request.insert(CLAIMS, shorter);
-            return self.ask(request, deadline).await;
+        if answer.0 != StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE {
+            return Ok(answer);
         }
-        Ok(answer)
+        let claims = request.get(CLAIMS).and_then(without_long_claims);
+        let query = request.get(QUERY).and_then(without_long_parameters);
+        if claims.is_none() && query.is_none() {
+            return Ok(answer);
+        }
+        if let Some(claims) = claims {
+            warn_throttled!(url = %self.endpoint, "the backend refuses long headers; leaving long claims out of Sync-Claims");
+            request.insert(CLAIMS, claims);
+        }
+        if let Some(query) = query {
+            warn_throttled!(url = %self.endpoint, "the backend refuses long headers; leaving long parameters out of Sync-Query");
+            request.insert(QUERY, query);
+        }
+        self.ask(request, deadline).await
     }
 
     async fn ask(&self, request: HeaderMap, deadline: Instant) -> Result<(StatusCode, Bytes), String> {
@@ -243,18 +253,6 @@ fn key_of(request: &HeaderMap) -> String {
 fn is_wide(granted: &Granted) -> bool {
     let docs = reserved::strip(&granted.access().readable());
     !docs.prefixes.iter().any(String::is_empty) && (!docs.prefixes.is_empty() || docs.names.len() > 1)
-}
-
-/// Copies the headers of a client's request that the backend gets. The copies do not keep the request's buffer alive.
-pub(super) fn forwarded(headers: &HeaderMap) -> HeaderMap {
-    let mut copies = HeaderMap::new();
-    for name in [header::COOKIE, header::ORIGIN] {
-        // A proxy that speaks HTTP/2 to the browser may pass each cookie in a line of its own.
-        let lines = headers.get_all(&name).iter().map(HeaderValue::as_bytes).filter(|line| !line.is_empty());
-        let value = HeaderValue::from_bytes(&Vec::from_iter(lines).join(&b"; "[..]));
-        copies.extend(value.ok().filter(|value| !value.is_empty()).map(|value| (name, value)));
-    }
-    copies
 }
 
 /// Parses a positive answer. Errors do not quote it, because it may contain a user's data.
@@ -284,7 +282,7 @@ fn parse(body: &[u8]) -> Result<Statement, String> {
 /// Replaces the long claims in a header with `sync_omitted`, which lists their names.
 fn without_long_claims(header: &HeaderValue) -> Option<HeaderValue> {
     let mut claims: serde_json::Map<_, _> = serde_json::from_slice(header.as_bytes()).ok()?;
-    let long = claims.iter().filter(|(_, value)| value.to_string().len() > LONG_CLAIM);
+    let long = claims.iter().filter(|(_, value)| value.to_string().len() > LONG_VALUE);
     let omitted = Vec::from_iter(long.map(|(name, _)| name.clone()));
     if omitted.is_empty() {
         return None;
@@ -292,6 +290,16 @@ fn without_long_claims(header: &HeaderValue) -> Option<HeaderValue> {
     claims.retain(|name, _| !omitted.contains(name));
     claims.insert("sync_omitted".to_owned(), omitted.into());
     HeaderValue::try_from(ascii_json(&claims)).ok()
+}
+
+/// Removes the long parameters from a query; `None` if it has none.
+fn without_long_parameters(query: &HeaderValue) -> Option<HeaderValue> {
+    let (short, long): (Vec<_>, Vec<_>) =
+        query.to_str().ok()?.split('&').partition(|pair| pair.len() <= LONG_VALUE);
+    if long.is_empty() {
+        return None;
+    }
+    HeaderValue::try_from(short.join("&")).ok()
 }
 
 /// The claims as JSON that any HTTP server passes on unchanged.

@@ -205,10 +205,11 @@ impl Driver {
     /// Handles a broadcast of another daemon.
     pub(super) fn deliver_broadcast(&mut self, broadcast: Broadcast) {
         let (ids, mut cx) = self.id_tracker();
-        if !ids.receive(&mut cx, &broadcast)
-            && let Some(deliver) = &self.on_broadcast
-        {
-            deliver(broadcast);
+        if ids.receive(&mut cx, &broadcast) {
+            return;
+        }
+        for deliver in &self.on_broadcast {
+            deliver(broadcast.clone());
         }
     }
 

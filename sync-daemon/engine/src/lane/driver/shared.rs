@@ -158,7 +158,8 @@ impl Driver {
             Signal::Presence(presence) if hears(&presence.doc) => {
                 self.node.apply_relayed_presence(now, presence)
             }
-            Signal::Broadcast(broadcast) if hears(&broadcast.doc) => {
+            // A backend can listen to the messages of rooms that are not followed.
+            Signal::Broadcast(broadcast) if self.node.config().carries(&broadcast.doc) => {
                 if self.node.broadcast(&broadcast) {
                     self.deliver_broadcast(broadcast);
                 }

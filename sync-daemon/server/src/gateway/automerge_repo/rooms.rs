@@ -285,7 +285,7 @@ impl Rooms {
             for lane in documents.lanes().all() {
                 let (rooms, questions) = (Arc::clone(self), questions.clone());
                 let receive = Box::new(move |broadcast| rooms.receive_broadcast(broadcast, &questions));
-                let subscribe = move |driver: &mut Driver, _| driver.on_broadcast = Some(receive);
+                let subscribe = move |driver: &mut Driver, _| driver.on_broadcast.push(receive);
                 let _ = lane.send(Command::Run(Box::new(subscribe))).await; // fails only if the peer has stopped
             }
         };

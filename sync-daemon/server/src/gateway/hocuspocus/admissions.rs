@@ -2,18 +2,19 @@
 //!
 //! The app's backend may take long over one document. So several are checked at a time, and only the messages about those wait.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
-use hyper::{HeaderMap, header};
 use sync_daemon_engine::internal::access::Granted;
 use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_engine::internal::net::budget::Permit;
 use sync_daemon_engine::internal::wire::{Code, Refusal};
-use sync_daemon_services::internal::auth::{Action, Authenticator, Question};
+use sync_daemon_services::internal::auth::{Action, Authenticator, Forwarded, Question};
+use sync_daemon_store::internal::throttle::warn_throttled;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -26,6 +27,8 @@ const MAX_NAME: usize = 2 * DocId::MAX_BYTES;
 const MAX_CHECKS: usize = 32;
 /// How many bytes of messages may wait for checks before the connection has to wait.
 const MAX_HELD_BYTES: usize = 1 << 20;
+/// How many bytes of stateless messages may wait for the tokens of their documents.
+const MAX_EARLY_BYTES: usize = 128 << 10;
 /// How many refused documents are watched for a new answer.
 const MAX_REFUSED: usize = 1_024;
 /// How long after a check without a result the client is made to reconnect, and how long if it has other documents open.
@@ -38,18 +41,14 @@ pub(super) type Frame = (Bytes, Permit);
 /// What the upgrade request has said about a client.
 pub(crate) struct Login {
     authenticator: Authenticator,
-    /// The cookies and the origin of that request, if the app's backend decides.
-    headers: HeaderMap,
+    /// The cookies, the origin and the query of that request, if the app's backend decides.
+    forwarded: Forwarded,
     caller: Caller,
 }
 
 impl Login {
-    pub(crate) fn new(authenticator: &Authenticator, headers: &HeaderMap, caller: Caller) -> Self {
-        Login {
-            authenticator: authenticator.clone(),
-            headers: authenticator.relevant_headers(headers),
-            caller,
-        }
+    pub(crate) fn new(authenticator: Authenticator, forwarded: Forwarded, caller: Caller) -> Self {
+        Login { authenticator, forwarded, caller }
     }
 
     pub(crate) fn is_required(&self) -> bool {
@@ -63,7 +62,7 @@ impl Login {
         let open = |room| Question::about(&format!("{}{room}", admit::PREFIX), Action::Open);
         let checked = self
             .authenticator
-            .check(Some(token), &self.headers, &room.map_or(Question::Identify, open))
+            .check(Some(token), &self.forwarded, &room.map_or(Question::Identify, open))
             .await;
         let granted = checked.inspect_err(|denied| self.caller.refused_token(denied))?;
         let doc = match room {
@@ -92,6 +91,9 @@ pub(super) struct Admissions {
     /// The messages that wait, for each name that is being checked.
     held: SortedMap<Vec<u8>, Vec<Frame>>,
     held_bytes: usize,
+    /// The stateless messages that have come before a token, oldest first, each with the name of its document.
+    early: VecDeque<(Vec<u8>, Frame)>,
+    early_bytes: usize,
     /// Whether a document has been admitted. Until then, the connection may not send long messages.
     has_admitted: bool,
     /// The answers by which the backend has refused documents.
@@ -108,6 +110,8 @@ impl Admissions {
             checks: JoinSet::new(),
             held: SortedMap::new(),
             held_bytes: 0,
+            early: VecDeque::new(),
+            early_bytes: 0,
             has_admitted: false,
             refused: SortedMap::new(),
             failed: None,
@@ -116,7 +120,7 @@ impl Admissions {
 
     /// Whether a request for a document may stand in for a token.
     pub(super) fn may_need_no_token(&self, sends_tokens: bool) -> bool {
-        !self.login.is_required() || self.login.headers.contains_key(header::COOKIE) && !sends_tokens
+        !self.login.is_required() || self.login.forwarded.may_identify() && !sends_tokens
     }
 
     /// Whether the next message may be read.
@@ -138,6 +142,14 @@ impl Admissions {
         let (name, token) = (name.to_vec(), String::from_utf8_lossy(token).into_owned());
         self.forget(&name);
         self.held.insert(name.clone(), Vec::new());
+        for (of, frame) in std::mem::take(&mut self.early) {
+            if of == name {
+                self.early_bytes -= cost(&frame);
+                self.hold(&name, frame);
+            } else {
+                self.early.push_back((of, frame));
+            }
+        }
         self.checks.spawn(async move {
             let verdict = login.check(&documents, &name, &token).await;
             (name, verdict)
@@ -149,6 +161,19 @@ impl Admissions {
         if let Some(held) = self.held.get_mut(name) {
             self.held_bytes += cost(&frame);
             held.push(frame);
+        }
+    }
+
+    /// Keeps a stateless message until the client shows a token for its document. A provider sends those of its `onOpen` first,
+    /// and unlike edits, it never sends them again.
+    pub(super) fn hold_early(&mut self, name: &[u8], frame: Frame) {
+        self.early_bytes += cost(&frame);
+        self.early.push_back((name.to_vec(), frame));
+        while self.early_bytes > MAX_EARLY_BYTES
+            && let Some((_, oldest)) = self.early.pop_front()
+        {
+            self.early_bytes -= cost(&oldest);
+            warn_throttled!("dropped a client's stateless message about a document that it has not opened");
         }
     }
 

@@ -4,6 +4,7 @@
 //! daemons, and ends when the client does not renew it. The state of all clients is read as often as presence is sent to peers,
 //! and changes are encoded once for all clients that are up to date. A client that falls behind later gets everything it missed.
 
+use std::cmp::Reverse;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,10 +12,12 @@ use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{Authors, DocId, Document, MAX_PRESENCE_BYTES, Millis, PRESENCE_INTERVAL};
 use crdt::yjs::{Awareness, Message};
 use crdt::{ReplicaId, Span};
+use serde::Serialize;
 use serde::de::IgnoredAny;
 use sync_daemon_engine::internal::authors::{Identity, may_show_as, report_refusal};
 use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_engine::internal::lane::driver::Driver;
+use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::throttle::warn_throttled;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -164,6 +167,44 @@ pub(super) async fn follow(board: Arc<Board>, documents: Documents, doc: DocId) 
         tokio::time::sleep(Duration::from_millis(PRESENCE_INTERVAL)).await;
         board.stirred.notified().await;
     }
+}
+
+/// The state of a client, as a backend gets it.
+#[derive(Debug, Serialize)]
+pub(crate) struct Present {
+    yjs_client: u64,
+    subject: Option<String>,
+    /// Null if it is nested too deeply, or has half of a surrogate pair.
+    state: serde_json::Value,
+}
+
+/// The states that the clients of a document see, in the order of their ids.
+pub(super) async fn list(documents: &Documents, doc: &DocId) -> Result<Vec<Present>, PeerError> {
+    let id = doc.clone();
+    let read = move |driver: &mut Driver, _| {
+        let mut all = Vec::new();
+        for (from, value) in driver.node.presence(&id) {
+            let subject = driver.node.present_subject(&id, from).map(ToString::to_string);
+            let is_genuine = |said: &Awareness| {
+                said.replica() == from || may_show_as(&driver.node, &id, from, said.replica())
+            };
+            all.extend(states(&value).filter(is_genuine).map(|said| (said, subject.clone())));
+        }
+        all
+    };
+    // The document says whose an id is, so it has to be in memory, unless nobody is there.
+    if documents.presence(doc).await?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut all = documents.with_doc(doc, read).await?;
+    all.retain(|(said, _)| is_readable(said));
+    all.sort_by_key(|(said, _)| (said.client, Reverse(said.clock)));
+    all.dedup_by_key(|(said, _)| said.client);
+    let describe = |(said, subject): (Awareness, _)| {
+        let state = said.state.and_then(|state| serde_json::from_str(&state).ok()).unwrap_or_default();
+        Present { yjs_client: said.client, subject, state }
+    };
+    Ok(all.into_iter().map(describe).collect())
 }
 
 /// The states in a presence; none if it is not a Yjs message.

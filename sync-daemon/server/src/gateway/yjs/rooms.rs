@@ -8,12 +8,13 @@ use crdt::sync::DocId;
 use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_engine::internal::event::Event;
 use sync_daemon_engine::internal::tasks::Tasks;
+use sync_daemon_store::internal::error::PeerError;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
 use super::News;
-use super::awareness::{Board, Seat, follow};
+use super::awareness::{self, Board, Present, Seat, follow};
 use super::pace::Pace;
 use super::session::Deleted;
 use crate::gateway::fanout::{EncodedUpdate, Make, Publisher};
@@ -59,6 +60,11 @@ impl Room {
 impl Rooms {
     pub(crate) fn new(tasks: Tasks, keep_deleted: KeepDeleted) -> Self {
         Rooms { tasks, keep_deleted, rooms: Mutex::default(), carried: AtomicBool::new(false) }
+    }
+
+    /// The awareness states in a room, whether or not a client has it open at this daemon.
+    pub(crate) async fn awareness(documents: &Documents, doc: &DocId) -> Result<Vec<Present>, PeerError> {
+        awareness::list(documents, doc).await
     }
 
     /// Whether the clients of a document get its deleted content.
