@@ -49,6 +49,8 @@ const commands: Record<string, string[]> = {
 type Client = ReturnType<typeof openDocument>
 
 const sum = (numbers: number[]) => numbers.reduce((total, number) => total + number, 0)
+const percentile = (numbers: number[], share: number) =>
+  numbers.sort((a, b) => a - b)[Math.floor(share * numbers.length)].toFixed(1)
 const isSaved = ({ provider }: Client) => provider.synced && !provider.hasUnsyncedChanges
 
 async function until(what: string, holds: () => boolean | Promise<boolean>) {
@@ -119,9 +121,24 @@ async function type(text: Y.Text, seed: number, times: number[]) {
   }
 }
 
-/** Types for one round, and returns the number of edits and the sorted times until each other client had them. */
+/** Adds to `delays` how long each edit of a client waits for its acknowledgement. Returns a function that stops that. */
+function timeAcknowledgements({ provider }: Client, times: number[], delays: number[]) {
+  let acknowledged = times.length
+  const observe = ({ number: waiting }: { number: number }) => {
+    for (; acknowledged < times.length - waiting; acknowledged++)
+      delays.push(performance.now() - times[acknowledged])
+  }
+  provider.on('unsyncedChanges', observe)
+  return () => provider.off('unsyncedChanges', observe)
+}
+
+/**
+ * Types for one round. Returns the number of edits, and the times until each other client had them and until they were
+ * acknowledged.
+ */
 async function play(rooms: Client[][]) {
   const delays: number[] = []
+  const acknowledgements: number[] = []
   const typed = await Promise.all(
     rooms.map(async (clients, room) => {
       const { length } = clients[0].text
@@ -139,6 +156,9 @@ async function play(rooms: Client[][]) {
         }
       }
       for (const { text } of clients) text.observe(observe)
+      const timers = clients.map((client) =>
+        timeAcknowledgements(client, times.get(client.provider.document.clientID)!, acknowledgements),
+      )
       await Promise.all(
         clients.slice(0, typists).map(({ text, provider }, index) => {
           return type(
@@ -153,10 +173,11 @@ async function play(rooms: Client[][]) {
         clients.every((client) => isSaved(client) && client.text.length === total),
       )
       for (const { text } of clients) text.unobserve(observe)
+      for (const stop of timers) stop()
       return total - length
     }),
   )
-  return { edits: sum(typed), delays: delays.sort((a, b) => a - b) }
+  return { edits: sum(typed), delays, acknowledgements }
 }
 
 async function measure(server: string, pids: number[], ports: number[]) {
@@ -171,9 +192,9 @@ async function measure(server: string, pids: number[], ports: number[]) {
     await play(rooms) // Node compiles the code of a server as it runs
     const counts = () => [pids, fleet ? backends() : []].map((group) => sum(group.map(processorTime)))
     const before = counts()
-    const { edits, delays } = await play(rooms)
+    const { edits, delays, acknowledgements } = await play(rooms)
     const times = counts().map((count, index) => ((count - before[index]) / edits).toFixed(0))
-    const percentiles = [0.5, 0.99].map((share) => delays[Math.floor(share * delays.length)].toFixed(1))
+    const percentiles = [percentile(delays, 0.5), percentile(delays, 0.99), percentile(acknowledgements, 0.5)]
     console.log(`| ${[server, edits, ...times, ...percentiles].join(' | ')} |`)
   } finally {
     for (const { provider, socket } of rooms.flat()) {
@@ -185,7 +206,7 @@ async function measure(server: string, pids: number[], ports: number[]) {
 }
 
 console.log(
-  '| server | edits | servers, µs per edit | PostgreSQL and Redis, µs per edit | p50, ms | p99, ms |\n|---|---|---|---|---|---|',
+  '| server | edits | servers, µs per edit | PostgreSQL and Redis, µs per edit | p50, ms | p99, ms | acknowledged, p50, ms |\n|---|---|---|---|---|---|---|',
 )
 for (const server of options.servers.split(',')) {
   const [[program, ...args], folder] = [commands[server], mkdtempSync(join(tmpdir(), 'typists-'))]

@@ -9,6 +9,8 @@ use tokio::sync::broadcast;
 
 /// How many events a receiver may fall behind before it misses some.
 const EVENT_BUFFER: usize = 4096;
+/// The same for the events about presence alone.
+const PRESENCE_BUFFER: usize = 1024;
 
 /// A notification from `Peer::events`.
 #[derive(Clone, Debug)]
@@ -148,11 +150,14 @@ impl Event {
 pub(crate) struct Events {
     by_id: broadcast::Sender<Event>,
     by_name: broadcast::Sender<Event>,
+    /// Only [`Event::Presence`], by id, for services that should not wake at each edit.
+    presence: broadcast::Sender<Event>,
 }
 
 impl Events {
     pub(crate) fn new() -> Self {
-        Events { by_id: broadcast::Sender::new(EVENT_BUFFER), by_name: broadcast::Sender::new(EVENT_BUFFER) }
+        let sender = || broadcast::Sender::new(EVENT_BUFFER);
+        Events { by_id: sender(), by_name: sender(), presence: broadcast::Sender::new(PRESENCE_BUFFER) }
     }
 
     pub(crate) fn subscribe_by_id(&self) -> broadcast::Receiver<Event> {
@@ -161,6 +166,10 @@ impl Events {
 
     pub(crate) fn subscribe_by_name(&self) -> broadcast::Receiver<Event> {
         self.by_name.subscribe()
+    }
+
+    pub(crate) fn subscribe_to_presence(&self) -> broadcast::Receiver<Event> {
+        self.presence.subscribe()
     }
 
     /// Sends an event, unless it is about a part of an attachment.
@@ -175,6 +184,9 @@ impl Events {
                 *doc = doc.name();
             }
             let _ = self.by_name.send(named);
+        }
+        if matches!(event, Event::Presence { .. }) && self.presence.receiver_count() > 0 {
+            let _ = self.presence.send(event.clone());
         }
         let _ = self.by_id.send(event);
     }

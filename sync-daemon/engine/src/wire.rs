@@ -394,18 +394,35 @@ impl Wire {
         }
     }
 
+    /// Like [`send_each`](Self::send_each) for one message, but without waiting. If that leaves a
+    /// [backlog](Self::has_backlog), the caller must see to it that the connection is [drained](Self::drain).
+    pub fn send_now(&self, front: &[u8], message: &[u8]) {
+        if !self.has_expired() {
+            self.put_each(front, &[message]);
+        }
+    }
+
+    /// Whether something waits for the socket to accept it.
+    pub fn has_backlog(&self) -> bool {
+        let out = self.out();
+        !out.waiting.is_empty() || out.holds
+    }
+
     /// Sends the reason why the connection ends, whatever its permissions are.
     pub async fn send_farewell(&self, message: &[u8]) {
         self.write_each(&[], &[message]).await;
     }
 
     async fn write_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) {
+        self.put_each(front, messages);
+        self.drain().await;
+    }
+
+    fn put_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) {
         messages.iter().for_each(|message| self.meter.sent(front.len(), message.as_ref()));
         let mut frames = Vec::new();
         messages.iter().for_each(|message| self.frame(BINARY, &[front, message.as_ref()], &mut frames));
         self.out().put(&frames);
-        drop(frames);
-        self.drain().await;
     }
 
     /// Waits until the socket has accepted the backlog, or never will. For connections without lanes.

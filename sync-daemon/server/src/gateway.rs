@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use crdt::ReplicaId;
 use crdt::sync::{DocId, MAX_TRANSFER};
+use futures_util::future::BoxFuture;
 use sync_daemon_engine::internal::conn::{End, Incoming};
 use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_engine::internal::documents::loading::SEARCH;
@@ -120,21 +121,23 @@ async fn when(
 }
 
 /// Resolves to `true` once everything in the document now is on disk, or at once without a disk; to `false` if it never will be.
-async fn when_saved(
-    documents: &Documents,
-    doc: &DocId,
-) -> Result<impl Future<Output = bool> + Send + use<>, Refusal> {
+async fn when_saved(documents: &Documents, doc: &DocId) -> Result<BoxFuture<'static, bool>, Refusal> {
+    let id = doc.clone();
+    Ok(documents.with(doc, move |driver, _| when_saved_in(driver, &id)).await?)
+}
+
+/// The same for a caller that is in the document's lane already.
+fn when_saved_in(driver: &mut Driver, doc: &DocId) -> BoxFuture<'static, bool> {
     let saved = Arc::new(AtomicBool::new(false));
-    let seen = Arc::clone(&saved);
-    let decided = when(documents, doc, |driver, doc| {
-        let (doc, version) = (doc.clone(), driver.node.version(doc).cloned().unwrap_or_default());
-        Box::new(move |driver| {
-            seen.store(driver.is_saved(&doc, &version), Ordering::Relaxed);
-            driver.is_decided(&doc, &version)
-        })
-    });
-    let decided = decided.await?;
-    Ok(async move { decided.await.is_ok() && saved.load(Ordering::Relaxed) })
+    let (seen, id) = (Arc::clone(&saved), doc.clone());
+    let version = driver.node.version(doc).cloned().unwrap_or_default();
+    let is_decided = move |driver: &Driver| {
+        seen.store(driver.is_saved(&id, &version), Ordering::Relaxed);
+        driver.is_decided(&id, &version)
+    };
+    let (answer, decided) = oneshot::channel();
+    driver.when(doc.clone(), Box::new(is_decided), answer);
+    Box::pin(async move { decided.await.is_ok() && saved.load(Ordering::Relaxed) })
 }
 
 #[cfg(test)]

@@ -145,6 +145,8 @@ impl Record {
 #[derive(Debug)]
 enum Task {
     Append(Record, Option<OwnedSemaphorePermit>),
+    /// Append a record whose author [goes on typing](Store::append_typed).
+    AppendTyped(Record, Option<OwnedSemaphorePermit>),
     /// Store a [`RESET`] and the whole document in one commit.
     Rewrite([Record; 2]),
     /// Forward a job to the checkpointer, after the records that were sent before it.
@@ -163,7 +165,7 @@ impl Task {
     /// The records to store.
     fn records(&self) -> &[Record] {
         match self {
-            Task::Append(record, _) => std::slice::from_ref(record),
+            Task::Append(record, _) | Task::AppendTyped(record, _) => std::slice::from_ref(record),
             Task::Rewrite(records) => records,
             Task::Forward(_) | Task::Sweep | Task::Tick | Task::Reclaim(_) | Task::Flush(_) => &[],
         }
@@ -360,6 +362,17 @@ impl Store {
     /// Queues a record for the write-ahead log. Waits only if the disk is hundreds of records, or 8 MiB,
     /// behind this lane.
     pub(crate) async fn append(&self, record: Record) {
+        self.queue(record, Task::Append).await;
+    }
+
+    /// Queues a record whose author does not wait for it before making the next. While the writer gets only such
+    /// records, it commits less often.
+    pub async fn append_typed(&self, record: Record) {
+        let is_small = record.delta.body.len() <= QUEUE_BYTES / QUEUE;
+        self.queue(record, if is_small { Task::AppendTyped } else { Task::Append }).await;
+    }
+
+    async fn queue(&self, record: Record, task: fn(Record, Option<OwnedSemaphorePermit>) -> Task) {
         if record.is_content() {
             self.state.unsaved().record_taken();
         }
@@ -368,7 +381,7 @@ impl Store {
         let Some(room) = self.room.get(usize::from(lane(&record.doc))) else { return };
         let Ok(room) = Arc::clone(room).acquire_many_owned(bytes).await else { return };
         // The thread does not end before this sender is dropped.
-        let _ = self.tasks.send(Task::Append(record, Some(room))).await;
+        let _ = self.tasks.send(task(record, Some(room))).await;
     }
 
     /// Queues an update to a document's outbox state. It reaches the disk with the next fsync, and causes

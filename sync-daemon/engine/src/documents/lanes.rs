@@ -6,10 +6,11 @@ use crdt::sync::{Config, DocId, Millis};
 use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::lanes::lane;
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::{Mutex, broadcast, oneshot};
 
 use super::Documents;
 use crate::dropped::DroppedCopies;
+use crate::event::Event;
 use crate::lane::driver::{Command, Driver};
 use crate::lane::{Lanes, answered};
 use crate::metrics::Metrics;
@@ -52,6 +53,11 @@ impl Documents {
 
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
+    }
+
+    /// Subscribes to [`Event::Presence`] alone. The events have the ids of documents, not their names.
+    pub fn presence_events(&self) -> broadcast::Receiver<Event> {
+        self.0.events.subscribe_to_presence()
     }
 
     pub(crate) fn upload_turns(&self) -> &[Mutex<()>] {

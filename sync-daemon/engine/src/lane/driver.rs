@@ -329,6 +329,7 @@ impl Driver {
             };
             self.node.set_clock(self.now(), platform::wall_clock_ms());
             let began = Instant::now();
+            tracing::trace!(target: "sync_daemon::lane", lane = self.lane, asked = command.is_some(), "a turn begins");
             let mut next = command;
             for left in (0..BURST).rev() {
                 match next {
@@ -423,7 +424,8 @@ impl Driver {
         if self.outbox.flush_at().is_some_and(|at| at <= self.now()) {
             self.outbox.flush(self.store.embedded()).await;
         }
-        self.wake_waiters();
+        // Waiters may write to sockets too.
+        tokio::task::unconstrained(async { self.wake_waiters() }).await;
     }
 
     /// Sends `reply` as soon as `condition` holds.

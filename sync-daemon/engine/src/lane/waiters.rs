@@ -12,7 +12,8 @@ use super::driver::Driver;
 const MIN_SWEEP_DOCS: usize = 1024;
 
 /// A condition on a document. It may only become true through a change to that document, a change to the
-/// links, or a failure of the store, because it is not checked at other times.
+/// links, or a failure of the store, because it is not checked at other times. It is checked at the end of the
+/// turn that has made the change, so it may also do short work that would otherwise need a turn of its own.
 pub type Condition = Box<dyn Fn(&Driver) -> bool + Send>;
 
 struct Waiter {

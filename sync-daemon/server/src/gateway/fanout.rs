@@ -1,11 +1,16 @@
 //! Changes to a document, encoded once for all clients of a gateway that have it open.
+//!
+//! A task waits for each change, and has the document's lane encode it. With a [`Shortcut`], the lane passes a small change on
+//! in the turn that has made it, and the task sleeps on.
 
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Offloaded};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_engine::internal::documents::Documents;
+use sync_daemon_engine::internal::lane::OFFLOAD_EVENTS;
 use sync_daemon_engine::internal::lane::driver::Driver;
 use tokio::sync::{broadcast, oneshot};
 use tokio::task::JoinSet;
@@ -23,6 +28,15 @@ pub(super) type EncodedUpdate<N> = Option<Arc<N>>;
 /// Encodes what a document has gained since a version.
 pub(super) type Make<N> = fn(&mut AnyDoc, &VersionVector) -> Option<N>;
 
+/// How a lane passes on a small change by itself. The methods must not wait.
+pub(super) trait Shortcut<N>: Send + Sync {
+    /// Like [`Make`]. After `None`, the change takes the usual way.
+    fn make(&self, doc: &AnyDoc, since: &VersionVector) -> Option<N>;
+
+    /// Sends a change to the clients that can take it now, and returns whether that leaves nothing to do for any listener.
+    fn deliver(&self, news: &N) -> bool;
+}
+
 /// Publishes the changes of a document until dropped, or until the peer stops.
 #[derive(Debug)]
 pub(super) struct Publisher<N> {
@@ -33,9 +47,20 @@ pub(super) struct Publisher<N> {
 
 impl<N: Send + Sync + 'static> Publisher<N> {
     pub(super) fn of(documents: &Documents, doc: &DocId, make: Make<N>) -> Self {
+        Self::with_shortcut(documents, doc, make, None)
+    }
+
+    pub(super) fn with_shortcut(
+        documents: &Documents,
+        doc: &DocId,
+        make: Make<N>,
+        shortcut: Option<Arc<dyn Shortcut<N>>>,
+    ) -> Self {
         let (sender, mut task) = (broadcast::Sender::new(MAX_WAITING), JoinSet::new());
         let updates = sender.downgrade();
-        task.spawn(publish(documents.clone(), doc.clone(), sender, make));
+        let watch =
+            Watch { doc: doc.clone(), published: Mutex::default(), shortcut, updates: sender.downgrade() };
+        task.spawn(publish(documents.clone(), Arc::new(watch), sender, make));
         Publisher { updates, _task: task }
     }
 
@@ -45,33 +70,72 @@ impl<N: Send + Sync + 'static> Publisher<N> {
     }
 }
 
+/// What a publisher's task shares with the document's lane. They take turns: the lane uses it while the task waits.
+struct Watch<N> {
+    doc: DocId,
+    /// The version up to which changes have been passed on.
+    published: Mutex<VersionVector>,
+    shortcut: Option<Arc<dyn Shortcut<N>>>,
+    updates: broadcast::WeakSender<EncodedUpdate<N>>,
+}
+
+impl<N> Watch<N> {
+    fn published(&self) -> MutexGuard<'_, VersionVector> {
+        self.published.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Passes on what the document has gained, once it has finished gathering edits. Returns whether the task has to do that.
+    fn pass_on(&self, driver: &Driver) -> bool {
+        let events = driver.node.version(&self.doc).map_or(0, VersionVector::total);
+        let mut published = self.published();
+        if driver.is_gathering(&self.doc) || events == published.total() {
+            return false;
+        }
+        let is_small = events.abs_diff(published.total()) < OFFLOAD_EVENTS;
+        let doc = driver.quick_doc(&self.doc).filter(|_| is_small);
+        let (Some(shortcut), Some(doc)) = (&self.shortcut, doc) else { return true };
+        // As in other work on a document, a panic must not end the lane.
+        let made = catch_unwind(AssertUnwindSafe(|| shortcut.make(doc, &published)));
+        let Ok(Some(news)) = made else { return true };
+        *published = doc.version().clone();
+        if !shortcut.deliver(&news)
+            && let Some(updates) = self.updates.upgrade()
+        {
+            let _ = updates.send(Some(Arc::new(news)));
+        }
+        false
+    }
+}
+
 async fn publish<N: Send + Sync + 'static>(
     documents: Documents,
-    doc: DocId,
+    watch: Arc<Watch<N>>,
     updates: broadcast::Sender<EncodedUpdate<N>>,
     make: Make<N>,
 ) {
-    let Some(mut has) = version(&documents, &doc).await else { return };
+    let doc = &watch.doc;
+    let Some(first) = version(&documents, doc).await else { return };
+    *watch.published() = first;
     // Some clients may have missed earlier changes.
     let _ = updates.send(None);
-    while changed(&documents, &doc, has.total()).await {
-        let ((answer, made), id, since) = (oneshot::channel(), doc.clone(), has.clone());
+    while changed(&documents, &watch).await {
+        let ((answer, made), id, since) = (oneshot::channel(), doc.clone(), watch.published().clone());
         let look = move |driver: &mut Driver, now| {
             let make = move |offloaded: &mut Offloaded<AnyDoc>| {
                 offloaded.edit(|doc| (make(doc, &since).map(Arc::new), doc.version().clone()))
             };
             driver.work_in(now, &id, false, make, answer);
         };
-        if documents.with_doc(&doc, look).await.is_err() {
+        if documents.with_doc(doc, look).await.is_err() {
             return;
         }
         // If the document is unreadable, each client is told why by its own request.
         let (news, now) = match made.await {
             Ok((news, now)) => (news, Some(now)),
-            Err(_) => (None, version(&documents, &doc).await),
+            Err(_) => (None, version(&documents, doc).await),
         };
         let _ = updates.send(news);
-        has = now.unwrap_or_default();
+        *watch.published() = now.unwrap_or_default();
     }
 }
 
@@ -79,15 +143,10 @@ async fn version(documents: &Documents, doc: &DocId) -> Option<VersionVector> {
     documents.version(doc).await.ok()
 }
 
-/// Waits until the number of events in a document differs from `events`, and it has finished gathering edits; `false` if
-/// that can no longer be known.
-async fn changed(documents: &Documents, doc: &DocId, events: u64) -> bool {
-    let changed = when(documents, doc, move |_, doc| {
-        let doc = doc.clone();
-        Box::new(move |driver| {
-            !driver.is_gathering(&doc) && driver.node.version(&doc).map_or(0, VersionVector::total) != events
-        })
-    });
+/// Waits for a change that the lane cannot pass on by itself; `false` if that can no longer be known.
+async fn changed<N: Send + Sync + 'static>(documents: &Documents, watch: &Arc<Watch<N>>) -> bool {
+    let in_lane = Arc::clone(watch);
+    let changed = when(documents, &watch.doc, move |_, _| Box::new(move |driver| in_lane.pass_on(driver)));
     match changed.await {
         Ok(changed) => changed.await.is_ok(),
         Err(_) => false,

@@ -1,6 +1,7 @@
 //! Yjs clients: the provider y-websocket, with one document per connection, and the messages about a document that all providers
 //! share.
 
+mod audience;
 mod awareness;
 mod guard;
 mod pace;
@@ -17,8 +18,8 @@ use crdt::codec::{DecodeError, Writer};
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, IdUser, Kind, Millis, Offloaded};
 use crdt::yjs::{Message, YjsDoc};
-use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
-use futures_util::future::OptionFuture;
+use crdt::{ApplyError, ReplicaId};
+use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
 use sync_daemon_engine::internal::access::Granted;
@@ -31,15 +32,17 @@ use sync_daemon_engine::internal::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 use sync_daemon_engine::internal::quota::Exceeded;
 use sync_daemon_engine::internal::wire::{Code, Refusal, Wire};
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, Semaphore, broadcast, oneshot, watch};
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::{EncodedUpdate, FOR_ALL};
 use super::strays::{Greeting, Library};
-use super::{AT_ONCE, every, hocuspocus, when_saved};
+use super::{AT_ONCE, every, hocuspocus, when_saved, when_saved_in};
 use crate::gateway::own_ids::OwnIds;
 use crate::services::READ_ONLY;
+use audience::{Listener, News};
 use awareness::Seat;
 use pace::Pace;
 use quota::Payer;
@@ -87,9 +90,11 @@ pub(super) async fn converse(
     let payer = Payer { allowance, subject: source.subject(&way.wire) };
     payer.enter(doc)?;
     let deleted = rooms.deleted_in(doc);
-    let (mut seat, pace, news) = rooms.enter(documents, doc, deleted);
-    let client = Client { documents, way, doc, deleted, payer, pace };
+    let (mut seat, pace, audience) = rooms.enter(documents, doc, deleted);
+    let (listener, news) = audience.join(way.clone());
+    let client = Client { documents, way, doc, deleted, payer, pace, listener };
     let end = client.talk(source, &mut seat, news).await;
+    drop(client); // the lane must not write to it any more
     rooms.leave(documents, doc, seat).await;
     end
 }
@@ -160,10 +165,27 @@ impl Way {
 
     async fn send_each(&self, messages: &[impl AsRef<[u8]>]) {
         let _turn = self.turn.lock().await;
+        self.check_expiry();
+        self.wire.send_each(&self.name, messages).await;
+    }
+
+    /// Sends a message unless it would have to wait behind others, or the document was closed for the client. A part of it may be
+    /// left to [drain](Self::drain).
+    fn try_send(&self, message: &[u8]) -> bool {
+        let Ok(_turn) = self.turn.try_lock() else { return false };
+        let is_closed = self.granted.as_ref().is_some_and(|granted| granted.has_changed().is_err());
+        if is_closed || self.wire.has_backlog() {
+            return false;
+        }
+        self.check_expiry();
+        self.wire.send_now(&self.name, message);
+        true
+    }
+
+    fn check_expiry(&self) {
         if self.granted.as_ref().is_some_and(|granted| granted.borrow().has_expired()) {
             self.wire.mark_expired();
         }
-        self.wire.send_each(&self.name, messages).await;
     }
 
     async fn drain(&self) {
@@ -189,27 +211,21 @@ struct Client<'a> {
     deleted: Deleted,
     payer: Payer,
     pace: Pace,
+    listener: Arc<Listener>,
 }
 
-/// A change to a document, as a message for all clients.
-#[derive(Debug)]
-struct News {
-    since: VersionVector,
-    until: VersionVector,
-    message: Vec<u8>,
+/// How far the lane has got with a session's inputs in one turn.
+enum Turn {
+    Done(Box<Exchanged>),
+    Offloaded(oneshot::Receiver<Result<(Session, Reply), Refusal>>),
 }
 
-impl News {
-    /// `None` for a large change, which is encoded for each client when it can take it.
-    fn of(doc: &mut AnyDoc, since: &VersionVector, deleted: Deleted) -> Option<Self> {
-        let doc = doc.as_yjs_mut().filter(|doc| doc.step(since, FOR_ALL as u64).covers(doc.version()))?;
-        let message = Message::Update(deleted.update_since(doc, since).into()).to_bytes();
-        (message.len() <= FOR_ALL).then(|| News {
-            since: since.clone(),
-            until: doc.version().clone(),
-            message,
-        })
-    }
+/// A session that has handled its inputs.
+struct Exchanged {
+    session: Session,
+    reply: Reply,
+    /// Tells when the edits are saved, if the lane could be asked for that in the same turn.
+    saved: Option<BoxFuture<'static, bool>>,
 }
 
 /// Whether updates were accepted, to be sent once they are saved, and whether they were.
@@ -246,8 +262,8 @@ impl Client<'_> {
                 inputs.push(if self.way.wire.was_interrupted() { Input::End } else { Input::Goodbye });
             }
             let doubts = session.guard().doubts();
-            let reply;
-            (session, reply) =
+            let (reply, saved);
+            Exchanged { session, reply, saved } =
                 self.exchange(session, std::mem::take(&mut inputs), Some(identity.clone())).await?;
             source.mark_processed(); // does not wait for the client to read the answer
             if let Some(end) = ended {
@@ -269,13 +285,17 @@ impl Client<'_> {
             }
             let acks = session.take_acks();
             if !acks.is_empty() {
-                let saved = when_saved(self.documents, self.doc).await?;
+                let saved = match saved {
+                    Some(saved) => saved,
+                    None => when_saved(self.documents, self.doc).await?,
+                };
                 saving.push_back(Box::pin(async move { (acks, saved.await) }));
             }
             if doubts.is_empty() && !session.guard().doubts().is_empty() {
                 continue; // the inquiry may have its result at once
             }
             while inputs.is_empty() && ended.is_none() {
+                self.listener.resume(session.follows_from());
                 tokio::select! {
                     frame = source.next() => match frame {
                         Ok(Some(frame)) => {
@@ -302,11 +322,11 @@ impl Client<'_> {
                         self.way.send_each(&acks).await;
                     }
                     news = news.recv() => match news {
-                        Ok(Some(news)) => match session.follow(&news.since, &news.until) {
-                            Ok(true) => self.way.send(&news.message).await,
-                            Ok(false) => {}
-                            Err(Behind) => break,
-                        },
+                        Ok(Some(news)) => {
+                            if let Err(Behind) = self.follow(&mut session, &news).await {
+                                break;
+                            }
+                        }
                         Ok(None) | Err(RecvError::Lagged(_)) => break,
                         Err(RecvError::Closed) => return Err(Refusal::stopping()),
                     },
@@ -322,6 +342,17 @@ impl Client<'_> {
                 }
             }
         }
+    }
+
+    /// Sends a change that was encoded for all clients, or what the lane has left unsent of it.
+    async fn follow(&self, session: &mut Session, news: &News) -> Result<(), Behind> {
+        self.listener.pause(session);
+        if session.follow(&news.since, &news.until)? {
+            self.way.send(&news.message).await;
+        } else if self.way.wire.has_backlog() {
+            self.way.drain().await;
+        }
+        Ok(())
     }
 
     /// Tells a client that may only read why its edits are not saved.
@@ -366,7 +397,7 @@ impl Client<'_> {
         let mut ticks = tokio::time::interval(TICK / 4);
         while session.has_undecided_updates() {
             ticks.tick().await;
-            (session, _) = self.exchange(session, Vec::new(), Some(identity.clone())).await?;
+            session = self.exchange(session, Vec::new(), Some(identity.clone())).await?.session;
         }
         Ok(())
     }
@@ -387,7 +418,7 @@ impl Client<'_> {
                 if room.is_none() {
                     drop(delta);
                     room = Some(SENDING.acquire_many(size).await.map_err(|_| Refusal::stopping())?);
-                    (session, reply) = self.exchange(session, Vec::new(), None).await?;
+                    Exchanged { session, reply, .. } = self.exchange(session, Vec::new(), None).await?;
                     continue;
                 }
             }
@@ -401,35 +432,57 @@ impl Client<'_> {
 
     /// Lets a session handle its inputs in the lane of its document. Slow work does not block other documents.
     /// `identity` is needed only with inputs.
+    ///
+    /// A quick edit needs no other turn: this one also passes it on to the other clients, and starts to wait for the disk.
     async fn exchange(
         &self,
         mut session: Session,
         inputs: Vec<Input>,
         identity: Option<Identity>,
-    ) -> Result<(Session, Reply), Refusal> {
+    ) -> Result<Exchanged, Refusal> {
         let documents = self.documents.clone();
-        let ((answer, handled), id, payer) = (oneshot::channel(), self.doc.clone(), self.payer.clone());
+        let ((answer, mut handled), id, payer) = (oneshot::channel(), self.doc.clone(), self.payer.clone());
         let subject = identity.as_ref().and_then(|identity| identity.subject.clone());
         let is_edit = session.may_write()
             && !inputs.is_empty()
             && inputs.iter().all(|input| matches!(input, Input::Update(_)));
         let is_busy = is_edit && self.pace.record_edit(Instant::now());
+        let (listener, wants_acks) = (Arc::clone(&self.listener), !self.way.name.is_empty());
         let handle = move |driver: &mut Driver, now| {
+            listener.pause(&mut session);
             if is_busy {
                 driver.gather(now, &id);
+            } else if is_edit {
+                driver.mark_typed(&id);
             }
             session.set_awaits_news(is_edit && driver.is_gathering(&id));
             driver.inquire(now, &id, session.guard().doubts());
             session.guard().set_sender(identity.and_then(|identity| identity.sender(&driver.node, &id)));
-            exchange_in(driver, now, &id, &payer, session, inputs, answer)
+            exchange_in(driver, now, &id, &payer, session, inputs, answer)?;
+            let (session, reply) = match handled.try_recv() {
+                Ok(result) => result?,
+                Err(TryRecvError::Empty) => return Ok(Turn::Offloaded(handled)),
+                Err(TryRecvError::Closed) => return Err(Refusal::stopping()),
+            };
+            if is_edit {
+                listener.resume(session.follows_after(&reply).as_ref());
+            }
+            let saved = (is_edit && wants_acks).then(|| when_saved_in(driver, &id));
+            Ok(Turn::Done(Box::new(Exchanged { session, reply, saved })))
         };
-        documents.with_doc(self.doc, handle).await??;
-        let (mut session, reply) = handled.await.map_err(|_| Refusal::stopping())??;
-        session.guard().set_sender(None);
-        for replica in session.guard().take_refused() {
+        let mut exchanged = match documents.with_doc(self.doc, handle).await?? {
+            Turn::Done(exchanged) => *exchanged,
+            Turn::Offloaded(handled) => {
+                let (session, reply) = handled.await.map_err(|_| Refusal::stopping())??;
+                Exchanged { session, reply, saved: None }
+            }
+        };
+        let guard = exchanged.session.guard();
+        guard.set_sender(None);
+        for replica in guard.take_refused() {
             report_refusal(documents.metrics(), self.doc, replica, subject.as_deref());
         }
-        Ok((session, reply))
+        Ok(exchanged)
     }
 }
 

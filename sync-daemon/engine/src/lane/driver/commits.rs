@@ -43,6 +43,12 @@ impl Driver {
         self.gathering.includes(doc)
     }
 
+    /// Notes that this turn's edits of a document come from a client that does not wait for the disk before its next
+    /// edit. They may [share a later commit](Store::append_typed).
+    pub fn mark_typed(&mut self, doc: &DocId) {
+        self.batch.mark_typed(doc.clone());
+    }
+
     /// Queues a delta of the node for the store.
     pub(super) fn queue_delta(&mut self, doc: DocId, kind: Kind, delta: Arc<Delta>) {
         // Other members of a fleet get an edit only after its commit, so there it must not wait.
@@ -71,13 +77,18 @@ impl Driver {
 
     /// Passes the deltas of this burst to the store.
     pub(super) async fn append_batch(&mut self) {
+        let typed = self.batch.take_typed();
         if !self.has_store() {
             return self.batch.discard();
         }
         while let Some(records) = self.batch.pop(&self.node) {
             for record in records {
-                // Only a guard can make this fail.
-                let _ = self.append(record, None).await;
+                if typed.contains(&record.doc) {
+                    self.append_typed(record).await;
+                } else {
+                    // Only a guard can make this fail.
+                    let _ = self.append(record, None).await;
+                }
             }
         }
     }
@@ -100,14 +111,28 @@ impl Driver {
 
     /// Passes a delta to the store. See [`Storage::append`].
     async fn append(&mut self, mut record: Record, guard: Option<Box<Guard>>) -> Result<(), Violation> {
-        let doc = self.node.doc(&record.doc).or_else(|| self.write_ahead.doc(&record.doc));
-        self.stamper.stamp(&mut record, doc.and_then(Document::authors));
+        self.stamp(&mut record);
         match &mut self.store {
             LaneStore::Memory => {}
             LaneStore::Embedded { store, .. } => Storage::append(&*store, record, guard).await?,
             LaneStore::Shared { follower, .. } => follower.append(record, guard).await,
         }
         Ok(())
+    }
+
+    async fn append_typed(&mut self, mut record: Record) {
+        self.stamp(&mut record);
+        match &mut self.store {
+            LaneStore::Memory => {}
+            LaneStore::Embedded { store, .. } => store.append_typed(record).await,
+            // Other members of a fleet get an edit only after its commit, so there it must not wait.
+            LaneStore::Shared { follower, .. } => follower.append(record, None).await,
+        }
+    }
+
+    fn stamp(&mut self, record: &mut Record) {
+        let doc = self.node.doc(&record.doc).or_else(|| self.write_ahead.doc(&record.doc));
+        self.stamper.stamp(record, doc.and_then(Document::authors));
     }
 
     /// Repairs what the embedded store has found damaged. Everything that the node has output must be with the store.

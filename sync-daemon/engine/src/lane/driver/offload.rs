@@ -88,6 +88,10 @@ impl Offloader {
         *expected = queue.max(*expected);
     }
 
+    pub(super) fn expects_slow(&self, id: &DocId) -> bool {
+        self.slow.contains_key(id)
+    }
+
     /// Runs a job now, unless it is known to take `long` or the last one on its document was slow. Then it is offloaded.
     /// So is the snapshot of a document that the job has made much larger.
     pub(super) fn run(&self, offloaded: Offloaded<AnyDoc>, long: bool, job: Job) -> Option<Finished> {

@@ -113,6 +113,11 @@ impl Driver {
         }
     }
 
+    /// A document on which short work may be done right here: it is in memory, and its last operation was not slow.
+    pub fn quick_doc(&self, id: &DocId) -> Option<&AnyDoc> {
+        self.node.doc(id).filter(|_| !self.offloader.expects_slow(id))
+    }
+
     /// Whether going through all of a document would hold up its lane. The shortest request can do that, for example
     /// by emptying a list.
     pub fn is_large(&self, id: &DocId) -> bool {

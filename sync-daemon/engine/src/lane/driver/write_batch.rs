@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crdt::internal::sorted::SortedMap;
+use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Delta, Replicated};
 use sync_daemon_store::internal::storage::Record;
@@ -14,6 +14,8 @@ use crate::lane::{OFFLOAD_BYTES, OFFLOAD_EVENTS};
 #[derive(Default)]
 pub(super) struct WriteBatch {
     docs: SortedMap<DocId, (Kind, Vec<Arc<Delta>>)>,
+    /// The documents in which somebody has typed during this burst.
+    typed: SortedSet<DocId>,
     /// The in-flight permits of messages whose content has not been passed to the store yet.
     permits: Option<OwnedSemaphorePermit>,
 }
@@ -60,6 +62,14 @@ impl WriteBatch {
             deltas = vec![Arc::new(held.delta_since(&before))];
         }
         Some(deltas.into_iter().map(move |delta| Record { doc: doc.clone(), kind, delta, stamp: None }))
+    }
+
+    pub(super) fn mark_typed(&mut self, doc: DocId) {
+        self.typed.insert(doc);
+    }
+
+    pub(super) fn take_typed(&mut self) -> SortedSet<DocId> {
+        std::mem::take(&mut self.typed)
     }
 
     /// Drops the deltas, on a peer without a store.

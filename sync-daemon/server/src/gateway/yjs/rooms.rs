@@ -13,11 +13,10 @@ use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
-use super::News;
+use super::audience::Audience;
 use super::awareness::{self, Board, Present, Seat, follow};
 use super::pace::Pace;
 use super::session::Deleted;
-use crate::gateway::fanout::{EncodedUpdate, Make, Publisher};
 use crate::services::KeepDeleted;
 
 /// The documents that clients have open.
@@ -33,7 +32,7 @@ pub(crate) struct Rooms {
 struct Room {
     /// How many connections have it open.
     open: usize,
-    news: Publisher<News>,
+    news: Arc<Audience>,
     board: Arc<Board>,
     pace: Pace,
     _follows: JoinSet<()>,
@@ -43,13 +42,9 @@ impl Room {
     fn new(documents: &Documents, doc: &DocId, deleted: Deleted) -> Self {
         let (board, mut follows) = (Arc::<Board>::default(), JoinSet::new());
         follows.spawn(follow(Arc::clone(&board), documents.clone(), doc.clone()));
-        let make: Make<News> = match deleted {
-            Deleted::Omitted => |doc, since| News::of(doc, since, Deleted::Omitted),
-            Deleted::Included => |doc, since| News::of(doc, since, Deleted::Included),
-        };
         Room {
             open: 0,
-            news: Publisher::of(documents, doc, make),
+            news: Audience::of(documents, doc, deleted),
             board,
             pace: Pace::default(),
             _follows: follows,
@@ -76,21 +71,21 @@ impl Rooms {
         self.rooms.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives a connection a seat, from which it receives other clients' states, and subscribes it to the document's changes.
+    /// Gives a connection a seat, from which it receives other clients' states, and returns the audience that it may join.
     pub(super) fn enter(
         self: &Arc<Self>,
         documents: &Documents,
         doc: &DocId,
         deleted: Deleted,
-    ) -> (Seat, Pace, broadcast::Receiver<EncodedUpdate<News>>) {
+    ) -> (Seat, Pace, Arc<Audience>) {
         if !self.carried.swap(true, Ordering::AcqRel) {
-            let task = stir(Arc::clone(self), documents.events());
+            let task = stir(Arc::clone(self), documents.presence_events());
             self.tasks.spawn_essential("the relay of Yjs awareness", task);
         }
         let mut rooms = self.rooms();
         let room = rooms.entry(doc.clone()).or_insert_with(|| Room::new(documents, doc, deleted));
         room.open += 1;
-        (Seat::at(&room.board), room.pace.next_client(), room.news.listen())
+        (Seat::at(&room.board), room.pace.next_client(), Arc::clone(&room.news))
     }
 
     pub(super) async fn leave(&self, documents: &Documents, doc: &DocId, mut seat: Seat) {

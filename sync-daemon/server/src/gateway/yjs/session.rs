@@ -231,6 +231,29 @@ impl Session {
         Ok(true)
     }
 
+    /// What the client has, if it is ready for the changes that are encoded for all clients.
+    pub(super) fn follows_from(&self) -> Option<&VersionVector> {
+        self.has.as_ref().filter(|_| !self.asks)
+    }
+
+    /// The same once a reply counts as sent; `None` if the reply has a delta that must reach the client first.
+    pub(super) fn follows_after(&self, reply: &Reply) -> Option<VersionVector> {
+        let mut has = self.follows_from()?.clone();
+        match &reply.delta {
+            Some(PendingDelta { message: Some(_), .. }) => return None,
+            Some(PendingDelta { message: None, until }) => include(&mut has, until),
+            None => {}
+        }
+        Some(has)
+    }
+
+    /// The client was sent changes up to this version, without this session.
+    pub(super) fn note_received(&mut self, until: &VersionVector) {
+        if let Some(has) = &mut self.has {
+            include(has, until);
+        }
+    }
+
     /// Applies the client's messages to the document, and computes the reply.
     pub(super) fn handle(&mut self, doc: &mut YjsDoc, inputs: Vec<Input>) -> Result<Reply, ApplyError> {
         let before = doc.version().clone();
@@ -419,7 +442,7 @@ impl Session {
 ///
 /// The result starts as a clone of `until`, so it shares its structure with the document's version. Comparing
 /// the two then costs only their difference, whereas a decoded state vector is compared writer by writer.
-fn include(has: &mut VersionVector, until: &VersionVector) {
+pub(super) fn include(has: &mut VersionVector, until: &VersionVector) {
     let mut both = until.clone();
     for ahead in has.since(until) {
         both.advance(ahead.replica, ahead.to);

@@ -20,7 +20,7 @@ impl Backlog {
     pub(super) fn push(&mut self, task: Task) -> Result<(), Error> {
         let task = match task {
             // Dropping the permit lets the lane go on.
-            Task::Append(record, _) => Task::Append(record, None),
+            Task::Append(record, _) | Task::AppendTyped(record, _) => Task::Append(record, None),
             Task::Rewrite(_) | Task::Forward(_) => task,
             Task::Sweep | Task::Tick | Task::Reclaim(_) | Task::Flush(_) => return Ok(()),
         };

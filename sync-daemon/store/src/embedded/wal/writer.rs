@@ -26,6 +26,12 @@ const LOG_RECORDS: usize = 4096;
 /// The minimum time between the beginnings of two commits, so that under load, each one includes more records. A record that
 /// arrives after a longer pause does not wait.
 const COMMIT_EVERY: Duration = Duration::from_millis(5);
+/// The same while only [typed](Task::AppendTyped) records wait. A commit costs more processor time than a keystroke.
+#[cfg(not(feature = "simulation"))]
+const COMMIT_TYPED_EVERY: Duration = Duration::from_millis(20);
+/// So many typed records share a commit well enough. More could fill the queue, and hold up their lanes.
+#[cfg(not(feature = "simulation"))]
+const ENOUGH_TYPED: usize = 32;
 
 /// The state of the writer thread.
 pub(in crate::embedded) struct Writer {
@@ -93,7 +99,11 @@ impl Writer {
             if let Some(rest) = began.and_then(|began| COMMIT_EVERY.checked_sub(began.elapsed())) {
                 std::thread::sleep(rest);
             }
-            let (now, received) = (std::time::Instant::now(), gather(first, || queue.try_recv().ok()));
+            let mut received = gather(first, || queue.try_recv().ok());
+            if let Some(began) = began {
+                wait_for_more_typed(&mut received, &mut queue, began + COMMIT_TYPED_EVERY);
+            }
+            let now = std::time::Instant::now();
             let is_alone = received.len() == 1;
             let tasks = self.with_side_records(received);
             // A write with an idempotency key holds its document until it is durable. If it came alone, the next
@@ -178,7 +188,7 @@ impl Writer {
         let mut flushes = Vec::new();
         for task in tasks {
             match task {
-                Task::Append(record, permit) => {
+                Task::Append(record, permit) | Task::AppendTyped(record, permit) => {
                     batch.push(record);
                     permits.push(permit);
                 }
@@ -304,6 +314,23 @@ impl Writer {
 
 fn has_deletion(records: &[Record]) -> bool {
     records.iter().any(|record| record.kind == Kind::DELETED || record.is_forgetting())
+}
+
+/// Adds the tasks that arrive until a deadline, as long as all are typed records. The thread sleeps in steps, so that a
+/// keystroke does not wake it, and any other task waits at most one step.
+#[cfg(not(feature = "simulation"))]
+fn wait_for_more_typed(tasks: &mut Vec<Task>, queue: &mut mpsc::Receiver<Task>, until: std::time::Instant) {
+    while tasks.len() < ENOUGH_TYPED
+        && tasks.iter().all(|task| matches!(task, Task::AppendTyped(..)))
+        && let Some(rest) = until.checked_duration_since(std::time::Instant::now())
+    {
+        std::thread::sleep(rest.min(COMMIT_EVERY));
+        // The tasks so far count towards the limits of the commit.
+        let mut in_order = std::mem::take(tasks).into_iter();
+        if let Some(first) = in_order.next() {
+            *tasks = gather(first, || in_order.next().or_else(|| queue.try_recv().ok()));
+        }
+    }
 }
 
 /// The first task and those that wait behind it, as many as fit into one commit.
