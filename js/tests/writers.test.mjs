@@ -181,17 +181,18 @@ const list = (...items) => node('bulletList', null, ...items)
 for (const [name] of TREES) {
   test(`text among blocks and blocks in text are refused with their path in ${name}`, async t => {
     const quote = (...content) => node('blockquote', null, ...content)
-    const remote = await start(t, name, { body: page(list(item(p('Milk'))), quote(p('Hello'))) })
+    const remote = await start(t, name, { body: page(p('Milk')) })
     const mistakes = {
       '/body/content/0/content/1': list(item(p('Milk')), item('Flour')),
       '/body/content/0/content/0': list(item('Milk', list(item(p('Oat'))))),
       '/body/content/0/content/0/content/0': list(item(p(p('Milk')))),
       '/body/content/0/content/0/content/1': list(item(p('Milk'), quote('Hello'))),
-      '/body/content/0': list(item(p('Milk')), 'Flour'),
     }
-    for (const [path, block] of Object.entries(mistakes)) {
+    const outermost = [list(item(p('Milk')), 'Flour'), list(p('Milk')), quote('Hello'), p('Milk', node('horizontalRule'))]
+    for (const [path, block] of [...Object.entries(mistakes), ...outermost.map(block => ['/body/content/0', block])]) {
       await assertRefused(remote, ['PUT', { view: 'rich' }, { body: page(block) }], new RegExp(`"${path}"`))
     }
+    await remote.put({ body: page(list(item(p('Milk')))) })
     const patch = [{ op: 'add', path: '/body/content/0/content/-', value: item('Flour') }]
     await assertRefused(remote, ['PATCH', { view: 'rich' }, patch], /"\/body\/content\/0\/content\/1".*a listItem holds blocks/)
   })

@@ -28,7 +28,7 @@ const page = (...blocks) => ({ page: { type: 'doc', content: blocks.map(block =>
 
 test('two changes of one word are a conflict that names the place', async t => {
   const backend = new Backend(await Daemon.start(t))
-  const words = [['1500', '1800', '2000'], ['1,500', '1,800', '2,500'], ['cat', 'cats', 'wildcat'], ['日', '月', '火'], ['Zoë', 'Zoe', 'Chloë']]
+  const words = [['1500', '1800', '2000'], ['1,500', '1,800', '2,500'], ['cat', 'cats', 'wildcat'], ['日', '月', '火'], ['Zoë', 'Zoe', 'Chloë'], ['2027-01-30', '2027-02-30', '2027-01-31']]
   for (const prefix of PREFIXES) {
     for (const [base, current, written] of words) {
       const versions = texts(...[base, current, written].map(word => `It is ${word} today.`))
@@ -61,6 +61,8 @@ test('the same change on both sides counts once, and different words merge', asy
     texts('Pay now.', 'Pay the rent now!', 'Pay the rent now.', 'Pay the rent now!'),
     texts('One two three four five.', 'One four five.', 'One two five.', 'One five.'),
     texts('Pay on Monday.', 'Pay by Monday.', 'Pay on Friday.', 'Pay by Friday.'),
+    texts('We meet on Monday', 'We meet on Monday. Bring food', 'We meet on Monday.', 'We meet on Monday. Bring food'),
+    texts('Milk\nTea', 'Milk\nEggs\nTea', 'Milk\nEggs\nGreen Tea', 'Milk\nEggs\nGreen Tea'),
     [{ items: ['a'] }, { items: ['a', 'b', 'c'] }, { items: ['z', 'a', 'b'] }, { items: ['z', 'a', 'b', 'c'] }],
     [{ items: [1, 2, 3] }, { items: [1, 3] }, { items: [1, 3, 4] }, { items: [1, 3, 4] }],
     [{ at: { x: 1, y: 1 } }, { at: { x: 2, y: 1 } }, { at: { x: 2, y: 5 } }, { at: { x: 2, y: 5 } }],
@@ -73,6 +75,57 @@ test('the same change on both sides counts once, and different words merge', asy
       assert.equal(body.conflicts, undefined)
       assert.deepEqual(content, versions[3], prefix)
     }
+  }
+})
+
+test('changes that would repeat words, strand them or part them from their sentence are conflicts', async t => {
+  const backend = new Backend(await Daemon.start(t))
+  const conflicts = [
+    texts('We go to stroe.', 'We go to the stroe.', 'We go to the store.'),
+    texts('We go to store.', 'We go to the store.', 'We go to a store.'),
+    texts('We meet on', 'We meet on Monday', 'We meet on Monday at noon'),
+    texts('We should', 'We should go home.', 'We should.'),
+    texts('It is done.', 'It is not ready.', 'It is ready.'),
+    texts('We ship today. Ask Bob', 'We ship today. Ask Bob or Carl', 'We ship today.'),
+    texts('Start.\nDelete all files.\nEnd.', 'Start.\nNever Delete all files.\nEnd.', 'Start.\nEnd.'),
+    [{ items: [1, 2, 3] }, { items: [1, 7, 3] }, { items: [1, 9, 3] }],
+    [{ items: [] }, { items: [{ id: 1, title: 'Milk' }] }, { items: [{ id: 1, title: 'Tea' }] }],
+  ]
+  for (const prefix of PREFIXES) {
+    for (const versions of conflicts) {
+      const { status, content } = await race(backend, prefix, versions)
+      assert.equal(status, 409, JSON.stringify([prefix, content]))
+    }
+  }
+  for (const tail of ['Two is there.', 'Thanks.']) {
+    const split = [page(`One is here. ${tail}`), page(`One is here. ${tail} Typed now.`), page('One is here.', tail)]
+    assert.equal((await race(backend, 'yjs/', split, 'view=rich')).status, 409, tail)
+  }
+})
+
+test('a sentence is left out as a whole, and the other lines of a long text are written', async t => {
+  const backend = new Backend(await Daemon.start(t))
+  const lines = make => Array.from({ length: 30 }, (_, index) => make(index)).join('\n')
+  const base = lines(index => `The invoice ${index} was sent by Anna.`)
+  const written = lines(index => `Anna sent the invoice ${index}.`)
+  const current = base.replace('7 was sent by Anna', '7 was sent by Berta')
+  for (const prefix of PREFIXES) {
+    const { body, content } = await race(backend, prefix, texts(base, current, written), `${RULES}&conflicts=skip`)
+    assert.deepEqual(body.conflicts.map(({ path, line }) => [path, line]), [['/body', 8]])
+    assert.equal(content.body, written.replace('Anna sent the invoice 7.', 'The invoice 7 was sent by Berta.'))
+  }
+})
+
+test('different cells of a row merge, and a column is deleted as a whole or not at all', async t => {
+  const backend = new Backend(await Daemon.start(t))
+  const cell = text => ({ type: 'tableCell', content: [text === '' ? { type: 'paragraph' } : p(text)] })
+  const table = (...rows) => page({ type: 'table', content: rows.map(row => ({ type: 'tableRow', content: row.map(cell) })) })
+  for (const prefix of ['', 'yjs/']) {
+    const rows = [['Ada', '', ''], ['Ada', 'Rome', ''], ['Ada', '', 'May'], ['Ada', 'Rome', 'May']]
+    const filled = rows.map(row => table(['Name', 'City', 'Month'], row))
+    assert.deepEqual((await race(backend, prefix, filled, 'view=rich')).content, filled[3])
+    const deleted = [table(['Name', 'City'], ['Ada', 'Rome']), table(['Name', 'City'], ['Ada', 'Old Rome']), table(['Name'], ['Ada'])]
+    assert.deepEqual((await race(backend, prefix, deleted, 'view=rich&conflicts=skip')).content, deleted[1])
   }
 })
 
@@ -98,20 +151,20 @@ test('on request, a write leaves out its conflicts, lists them, and can go on fr
   const backend = new Backend(await Daemon.start(t))
   const card = (id, notes) => ({ id, notes })
   const versions = [
-    { body: 'The fee is 1500 euros per month.', cards: [card('a', 'Milk'), card('b', 'Tea')] },
-    { body: 'The fee is 1800 euros per month.', cards: [card('a', 'Oat Milk'), card('b', 'Tea')] },
-    { body: 'Our fee is 2000 euros per year.', cards: [] },
+    { body: 'The fee is 1500 euros. Pay each month.', cards: [card('a', 'Milk'), card('b', 'Tea')] },
+    { body: 'The fee is 1800 euros. Pay each month.', cards: [card('a', 'Oat Milk'), card('b', 'Tea')] },
+    { body: 'Our fee is 2000 euros. Pay each year.', cards: [] },
   ]
   for (const prefix of PREFIXES) {
     const { status, body, content, name, target, etag } = await race(backend, prefix, versions, `${RULES}&conflicts=skip`)
     assert.equal(status, 200)
     assert.deepEqual(body.conflicts.map(({ path }) => path), ['/body', '/cards/0'])
-    assert.deepEqual(content, { body: 'Our fee is 1800 euros per year.', cards: [card('a', 'Oat Milk')] })
+    assert.deepEqual(content, { body: 'The fee is 1800 euros. Pay each year.', cards: [card('a', 'Oat Milk')] })
     assert.deepEqual((await backend.put(target, versions[2])).body.conflicts, body.conflicts)
 
     const next = await backend.put(`${name}?conflicts=skip&base=${encodeURIComponent(etag)}`, { ...versions[2], body: `${versions[2].body} Thanks.` })
     assert.deepEqual(next.body.conflicts, body.conflicts)
-    assert.equal((await backend.json(`doc/${name}`)).body, 'Our fee is 1800 euros per year. Thanks.')
+    assert.equal((await backend.json(`doc/${name}`)).body, 'The fee is 1800 euros. Pay each year. Thanks.')
   }
 })
 

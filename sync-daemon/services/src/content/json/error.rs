@@ -54,7 +54,7 @@ impl JsonError {
     pub(super) fn of_conflicts(conflicts: Vec<Conflict>) -> Self {
         let mut places = Vec::new();
         for conflict in conflicts.iter().take(MAX_NAMED_CONFLICTS) {
-            let Conflict { path, base, written, current, needs_copy } = conflict;
+            let Conflict { path, base, written, current, needs_copy, .. } = conflict;
             let ours = if *needs_copy {
                 format!("can change {:?} only by copying it", base.to_lowercase())
             } else {

@@ -12,13 +12,17 @@
 //! | `tally.rs` | counts what a version has gained and lost |
 //! | `review.rs` | decides which changes of the write stay, and notes the conflicts |
 //! | `lists.rs`, `texts.rs` | the same for the elements of a list, and for the words of a text |
-//! | `text.rs` | reads any form of text as characters, and writes it back |
+//! | `alignment.rs`, `words.rs` | compare two lists, and two texts |
+//! | `text.rs`, `lines.rs` | read any form of text as characters or lines, and write it back |
 
+mod alignment;
+mod lines;
 mod lists;
 mod review;
 mod tally;
 mod text;
 mod texts;
+mod words;
 
 use crdt::doc::Value;
 use serde::{Deserialize, Serialize};
@@ -35,6 +39,9 @@ const MAX_TRIALS: usize = 8;
 pub struct Conflict {
     /// A JSON pointer into the rich view of the base.
     pub path: String,
+    /// In a text with several lines, the number of the line in the base, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<usize>,
     /// What the base has there.
     pub base: String,
     /// What the write has there.

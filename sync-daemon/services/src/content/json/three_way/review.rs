@@ -7,8 +7,9 @@ use json_patch::jsonptr::PointerBuf;
 
 use super::super::JsonOptions;
 use super::Conflict;
+use super::lines::Lines;
 use super::tally::{Suspects, Tally};
-use super::text::{Text, are_runs, contains, field, letters, node_type};
+use super::text::{OBJECT, Text, are_runs, contains, field, is_cell, letters, node_type};
 
 /// How many characters of each version a conflict quotes.
 const MAX_QUOTED_CHARS: usize = 200;
@@ -80,12 +81,14 @@ pub(super) struct Change {
     pub(super) is_suspect: bool,
     /// Whether its content has only gone to another place, or come from one.
     pub(super) is_move: bool,
+    /// Whether it belongs with changes in other places: it is a move, or one cell of a new or deleted column.
+    is_spread: bool,
 }
 
 impl Change {
     /// The move of an element within its list.
     pub(super) fn reordering() -> Change {
-        Change { tally: Tally::default(), is_suspect: false, is_move: true }
+        Change { tally: Tally::default(), is_suspect: false, is_move: true, is_spread: true }
     }
 }
 
@@ -104,6 +107,8 @@ pub(super) struct Review<'r> {
     path: PointerBuf,
     /// The last key in that path.
     key: String,
+    /// The path of the text whose lines are being reviewed as blocks.
+    text_path: Option<PointerBuf>,
     /// How many changes have been taken back.
     taken_back: usize,
     conflicts: Vec<Conflict>,
@@ -112,7 +117,17 @@ pub(super) struct Review<'r> {
 impl<'r> Review<'r> {
     fn new(evidence: &'r Evidence<'r>, scrutiny: Scrutiny, options: &'r JsonOptions, moves: Moves) -> Self {
         let (path, key) = (PointerBuf::new(), String::new());
-        Review { evidence, scrutiny, options, moves, path, key, taken_back: 0, conflicts: Vec::new() }
+        Review {
+            evidence,
+            scrutiny,
+            options,
+            moves,
+            path,
+            key,
+            text_path: None,
+            taken_back: 0,
+            conflicts: Vec::new(),
+        }
     }
 
     /// Returns what the write is to have in one place.
@@ -135,16 +150,19 @@ impl<'r> Review<'r> {
         let before = self.taken_back;
         let is_conflict = match self.parts(versions) {
             Some(rest) if self.taken_back > before => return Some(rest),
-            Some(_) => {
-                let may_blame = self.scrutiny == Scrutiny::AllValues
-                    || self.scrutiny == Scrutiny::SharedValues && is_shared;
-                may_blame && is_suspect
-            }
+            Some(rest) => match self.scrutiny {
+                Scrutiny::Overlaps => false,
+                // If only our change has suffered, the cause may be further inside, where the document looks unchanged.
+                Scrutiny::SharedValues => {
+                    is_shared && (theirs.is_suspect || ours.is_suspect && Text::of(Some(&rest)).is_some())
+                }
+                Scrutiny::AllValues => is_suspect,
+            },
             None => {
                 let is_deleted = written.is_none() && !ours.is_move || current.is_none() && !theirs.is_move;
                 let is_rivalry =
                     is_shared && (is_suspect || is_deleted && written != current && base.is_some());
-                is_rivalry || self.is_unwanted_move(&ours)
+                is_rivalry || self.is_unwanted(&ours)
             }
         };
         if !is_conflict {
@@ -165,13 +183,25 @@ impl<'r> Review<'r> {
         if versions.iter().flatten().any(is_text) {
             let [base, written, current] = versions.map(Text::of);
             let is_string = versions[1].is_some_and(|written| written.as_str().is_some());
-            return Some(self.text([base?, written?, current?], is_string));
+            let texts = [base?, written?, current?];
+            return Some(match Lines::of(&texts).filter(|_| !self.reviews_lines()) {
+                Some(lines) => self.lines(lines, &texts, is_string),
+                None => self.text(texts, is_string),
+            });
         }
         if let [Some(Value::Map(base)), Some(Value::Map(written)), Some(Value::Map(current))] = versions {
             return Some(self.map([base, written, current]));
         }
         let [base, written, current] = versions.map(|version| version.map_or(Some(&[][..]), Value::as_list));
         Some(self.list([base?, written?, current?]))
+    }
+
+    fn lines(&mut self, lines: Lines, texts: &[Text<'_>; 3], is_string: bool) -> Value {
+        let [base, written, current] = texts.each_ref().map(|text| lines.split(text));
+        self.text_path = Some(self.path.clone());
+        let blocks = self.list([&base, &written, &current]);
+        self.text_path = None;
+        lines.join(&blocks, is_string)
     }
 
     fn map(&mut self, maps: [&BTreeMap<String, Value>; 3]) -> Value {
@@ -211,25 +241,44 @@ impl<'r> Review<'r> {
             Side::Theirs => self.evidence.theirs,
         };
         let is_suspect = self.evidence.suspects.are_in(&tally);
-        Change { is_suspect, is_move: tally.is_part_of_move(whole, is_whole_value), tally }
+        let is_move = tally.is_part_of_move(whole, is_whole_value);
+        let is_column = is_whole_value && old.or(new).is_some_and(is_cell);
+        Change { tally, is_suspect, is_move, is_spread: is_move || is_column }
     }
 
     pub(super) fn merge_contains(&self, string: &str) -> bool {
         contains(&self.evidence.merged, string)
     }
 
+    pub(super) fn merge_has_element(&self, element: &Value) -> bool {
+        let mut open = vec![&self.evidence.merged];
+        while let Some(value) = open.pop() {
+            match value {
+                Value::List(items) if items.contains(element) => return true,
+                Value::List(items) => open.extend(items),
+                Value::Map(entries) => open.extend(entries.values()),
+                Value::Scalar(_) => {}
+            }
+        }
+        false
+    }
+
+    pub(super) fn reviews_lines(&self) -> bool {
+        self.text_path.is_some()
+    }
+
     pub(super) fn takes_back_moves(&self) -> bool {
         self.moves == Moves::TakenBack
     }
 
-    pub(super) fn is_unwanted_move(&self, change: &Change) -> bool {
-        self.takes_back_moves() && change.is_move
+    pub(super) fn is_unwanted(&self, change: &Change) -> bool {
+        self.takes_back_moves() && change.is_spread
     }
 
     /// Notes that a change of the write is left out, because others have made it already.
     pub(super) fn take_back(&mut self, change: &Change) {
         self.taken_back += 1;
-        if change.is_move && self.moves == Moves::Allowed {
+        if change.is_spread && self.moves == Moves::Allowed {
             self.moves = Moves::Torn;
         }
     }
@@ -237,34 +286,51 @@ impl<'r> Review<'r> {
     /// Notes that a change of the write is left out as a conflict.
     pub(super) fn refuse(&mut self, change: &Change, versions: Versions<'_>) {
         self.take_back(change);
-        // The words of a block are named by that block.
-        let path = self.path.as_str();
-        let conflict = conflict(path.strip_suffix("/content").unwrap_or(path), versions);
-        self.conflicts.push(Conflict { needs_copy: self.scrutiny == Scrutiny::SharedValues, ..conflict });
+        let mut conflict = conflict(versions);
+        conflict.needs_copy = self.scrutiny == Scrutiny::SharedValues;
+        if let Some(text_path) = &self.text_path {
+            let index =
+                self.path.get(text_path.count()).and_then(|index| index.decoded().parse::<usize>().ok());
+            conflict.line = index.map(|index| index + 1);
+            conflict.path = text_path.to_string();
+        } else {
+            // The words of a block are named by that block.
+            let path = self.path.as_str();
+            path.strip_suffix("/content").unwrap_or(path).clone_into(&mut conflict.path);
+        }
+        self.conflicts.push(conflict);
     }
 }
 
 /// The conflict of a write of which nothing can be merged.
 pub(super) fn conflict_of_all(versions: [&Value; 3]) -> Conflict {
-    conflict("", versions.map(Some))
+    conflict(versions.map(Some))
 }
 
-fn conflict(path: &str, versions: Versions<'_>) -> Conflict {
-    let [base, written, current] = versions.map(|version| {
-        let text = version.map(readable).unwrap_or_default();
+fn conflict(versions: Versions<'_>) -> Conflict {
+    let mut texts = versions.map(|version| version.map(readable).unwrap_or_default());
+    // Only their formatting differs.
+    if texts[0] == texts[1] && texts[0] == texts[2] {
+        texts = versions.map(|version| version.map(Value::to_string).unwrap_or_default());
+    }
+    let [base, written, current] = texts.map(|text| {
+        let text = text.replace(OBJECT, " ");
+        let text = text.trim();
         let mut quoted: String = text.chars().take(MAX_QUOTED_CHARS).collect();
         if quoted.len() < text.len() {
             quoted.push('…');
         }
         quoted
     });
-    Conflict { path: path.to_owned(), base, written, current, needs_copy: false }
+    Conflict { path: String::new(), line: None, base, written, current, needs_copy: false }
 }
 
 /// The characters of a text, a line for each block or element, or else the JSON of a value.
 pub(super) fn readable(value: &Value) -> String {
     match value {
-        Value::List(runs) if are_runs(runs) => runs.iter().map(|run| letters(run).unwrap_or(" ")).collect(),
+        Value::List(runs) if are_runs(runs) => {
+            runs.iter().map(|run| letters(run).unwrap_or("\u{fffc}")).collect()
+        }
         Value::List(items) => Vec::from_iter(items.iter().map(readable)).join("\n"),
         _ if node_type(value).is_some() => field(value, "content").map(readable).unwrap_or_default(),
         _ => value.as_str().map_or_else(|| value.to_string(), str::to_owned),

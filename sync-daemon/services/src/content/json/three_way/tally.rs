@@ -6,7 +6,8 @@ use crdt::doc::{Scalar, Value};
 use crdt::internal::ID_FIELDS;
 
 use super::Snapshot;
-use super::text::{OBJECT, are_runs, field, letters, node_type, split_words};
+use super::text::{OBJECT, are_runs, field, letters, node_type};
+use super::words::split_words;
 
 /// Fewer words than this also disappear in one place and appear in another by chance.
 const MIN_MOVED_WORDS: i64 = 3;
@@ -59,7 +60,7 @@ impl Counter {
             Value::Map(_) if node_type(value).is_some() => self.add_node(value),
             Value::Map(entries) => {
                 if let Some(id) = record_id(value) {
-                    self.count(id);
+                    self.count(Token::Id(id));
                 }
                 for (key, entry) in entries {
                     self.add(key, entry);
@@ -132,10 +133,11 @@ fn marks_of(run: &Value) -> Vec<String> {
     marks
 }
 
-fn record_id(value: &Value) -> Option<Token> {
+/// The JSON of a record's id.
+pub(super) fn record_id(value: &Value) -> Option<String> {
     let id = ID_FIELDS.iter().find_map(|name| field(value, name))?;
     let is_assigned = id.as_i64().is_some() || id.as_str().is_some_and(|id| !id.is_empty());
-    is_assigned.then(|| Token::Id(id.to_string()))
+    is_assigned.then(|| id.to_string())
 }
 
 impl Tally {
@@ -161,6 +163,19 @@ impl Tally {
             }
         }
         counter.finish()
+    }
+
+    /// Whether a block has lost more than half of its words.
+    pub(super) fn is_rewritten(old: &Value, new: &Value) -> bool {
+        let lost_words = |new: Option<&Value>| -> i64 {
+            let counts = Tally::of_change("", Some(old), new).counts;
+            counts
+                .iter()
+                .filter(|(token, _)| matches!(token, Token::Word(_)))
+                .map(|(_, gain)| (-gain).max(0))
+                .sum()
+        };
+        2 * lost_words(Some(new)) > lost_words(None)
     }
 
     fn get(&self, token: &Token) -> i64 {
@@ -222,9 +237,10 @@ impl Suspects {
             let (our_gain, their_gain) = (ours.get(token), theirs.get(token));
             let surplus = merged.get(token) - our_gain - their_gain;
             let is_wrong = match token {
-                // Both sides may have added the same one.
+                // Only a new one has to be kept, and both sides may have added the same.
                 Token::Markup(_) | Token::Id(_) => {
-                    surplus < 0 && merged.get(token) < our_gain.max(their_gain)
+                    let gain = our_gain.max(their_gain);
+                    gain > 0 && surplus < 0 && merged.get(token) < gain
                 }
                 _ => surplus != 0,
             };

@@ -1,10 +1,8 @@
 //! [`Text`]: a string, a list of runs or the content of a ProseMirror block, as characters with their formatting.
 
-use std::ops::Range;
 use std::ptr;
 
 use crdt::doc::Value;
-use unicode_segmentation::UnicodeSegmentation;
 
 /// Stands for an inline node, an embed or the marker of a block.
 pub(super) const OBJECT: char = '\u{fffc}';
@@ -16,26 +14,24 @@ pub(super) struct Character<'v> {
     run: &'v Value,
 }
 
+impl<'v> Character<'v> {
+    pub(super) fn letter(&self) -> char {
+        self.letter
+    }
+
+    pub(super) fn run(&self) -> &'v Value {
+        self.run
+    }
+
+    pub(super) fn object(&self) -> Option<&'v Value> {
+        letters(self.run).is_none().then_some(self.run)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Text<'v> {
     characters: Vec<Character<'v>>,
     plain: String,
-}
-
-/// A word, a punctuation mark, some spaces or an object. Formatting makes no difference.
-#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct Word {
-    letters: String,
-    /// The JSON of the objects in it.
-    objects: String,
-}
-
-/// The words of a text.
-pub(super) struct Words<'v> {
-    text: Text<'v>,
-    all: Vec<Word>,
-    /// The index of the first character of each word, and then the length of the text.
-    starts: Vec<usize>,
 }
 
 pub(super) fn field<'v>(value: &'v Value, key: &str) -> Option<&'v Value> {
@@ -60,24 +56,31 @@ pub(super) fn letters(run: &Value) -> Option<&str> {
     run.as_str().or_else(|| field(run, key_of_letters(run)?)?.as_str())
 }
 
+/// Whether a run starts a block in an automerge text.
+pub(super) fn is_marker(run: &Value) -> bool {
+    field(run, "type").is_some() && field(run, "parents").is_some()
+}
+
+pub(super) fn is_cell(node: &Value) -> bool {
+    matches!(node_type(node), Some("tableCell" | "tableHeader" | "table_cell" | "table_header"))
+}
+
 /// Whether a list has the runs of a text. Strings alone make an ordinary list.
 pub(super) fn are_runs(items: &[Value]) -> bool {
-    let is_marker = |run: &Value| field(run, "type").is_some() && field(run, "parents").is_some();
     items.iter().any(|run| key_of_letters(run).is_some() || is_marker(run))
 }
 
-/// Whether some text in a value contains a string.
+/// Whether some text in a value contains a string, and not just as the end of a longer word.
 pub(super) fn contains(value: &Value, string: &str) -> bool {
     match (Text::of(Some(value)), value) {
-        (Some(text), _) => text.plain.contains(string),
+        (Some(text), _) => {
+            let mut starts = text.plain.match_indices(string).map(|(start, _)| start);
+            starts.any(|start| !text.plain[..start].ends_with(|letter: char| letter.is_ascii_alphanumeric()))
+        }
         (None, Value::List(items)) => items.iter().any(|item| contains(item, string)),
         (None, Value::Map(entries)) => entries.values().any(|entry| contains(entry, string)),
         (None, Value::Scalar(_)) => false,
     }
-}
-
-pub(super) fn split_words(text: &str) -> impl Iterator<Item = &str> {
-    text.split_word_bounds()
 }
 
 impl<'v> Text<'v> {
@@ -98,58 +101,12 @@ impl<'v> Text<'v> {
         Some(text)
     }
 
-    pub(super) fn into_words(self) -> Words<'v> {
-        let mut all = Vec::new();
-        let mut starts = vec![0];
-        let mut start = 0;
-        for word in split_words(&self.plain) {
-            let end = start + word.chars().count();
-            let mut objects = String::new();
-            for character in &self.characters[start..end] {
-                if letters(character.run).is_none() {
-                    objects.push_str(&character.run.to_string());
-                }
-            }
-            all.push(Word { letters: word.to_owned(), objects });
-            starts.push(end);
-            start = end;
-        }
-        Words { text: self, all, starts }
-    }
-}
-
-impl<'v> Words<'v> {
-    pub(super) fn all(&self) -> &[Word] {
-        &self.all
+    pub(super) fn characters(&self) -> &[Character<'v>] {
+        &self.characters
     }
 
-    pub(super) fn characters(&self, words: Range<usize>) -> &[Character<'v>] {
-        &self.text.characters[self.starts[words.start]..self.starts[words.end]]
-    }
-
-    /// Whether these words are only spaces within one line.
-    pub(super) fn are_spaces(&self, words: Range<usize>) -> bool {
-        self.characters(words).iter().all(|character| character.letter == ' ')
-    }
-
-    /// Some words together with the word before them, and together with the one after them.
-    pub(super) fn contexts(&self, words: Range<usize>) -> Vec<String> {
-        let is_word = |index: &usize| !self.are_spaces(*index..*index + 1);
-        let before = (0..words.start).rev().find(is_word).map(|start| start..words.end);
-        let after = (words.end..self.all.len()).find(is_word).map(|last| words.start..last + 1);
-        let mut contexts = Vec::new();
-        for range in before.into_iter().chain(after) {
-            let context = to_string(self.characters(range));
-            // The edge of a block says nothing about which block it is.
-            if !context.starts_with([OBJECT, '\n']) && !context.ends_with([OBJECT, '\n']) {
-                contexts.push(context.trim().to_owned());
-            }
-        }
-        contexts
-    }
-
-    pub(super) fn runs(&self, words: Range<usize>) -> Value {
-        to_runs(self.characters(words))
+    pub(super) fn plain(&self) -> &str {
+        &self.plain
     }
 }
 
