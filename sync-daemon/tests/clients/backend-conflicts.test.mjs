@@ -62,7 +62,7 @@ test('the same change on both sides counts once, and different words merge', asy
     texts('One two three four five.', 'One four five.', 'One two five.', 'One five.'),
     texts('Pay on Monday.', 'Pay by Monday.', 'Pay on Friday.', 'Pay by Friday.'),
     texts('We meet on Monday', 'We meet on Monday. Bring food', 'We meet on Monday.', 'We meet on Monday. Bring food'),
-    texts('Milk\nTea', 'Milk\nEggs\nTea', 'Milk\nEggs\nGreen Tea', 'Milk\nEggs\nGreen Tea'),
+    texts('Milk\nTea', 'Milk\nEggs\nTea', 'Milk\nEggs\nTea bags', 'Milk\nEggs\nTea bags'),
     [{ items: ['a'] }, { items: ['a', 'b', 'c'] }, { items: ['z', 'a', 'b'] }, { items: ['z', 'a', 'b', 'c'] }],
     [{ items: [1, 2, 3] }, { items: [1, 3] }, { items: [1, 3, 4] }, { items: [1, 3, 4] }],
     [{ at: { x: 1, y: 1 } }, { at: { x: 2, y: 1 } }, { at: { x: 2, y: 5 } }, { at: { x: 2, y: 5 } }],
@@ -100,6 +100,23 @@ test('changes that would repeat words, strand them or part them from their sente
   for (const tail of ['Two is there.', 'Thanks.']) {
     const split = [page(`One is here. ${tail}`), page(`One is here. ${tail} Typed now.`), page('One is here.', tail)]
     assert.equal((await race(backend, 'yjs/', split, 'view=rich')).status, 409, tail)
+  }
+})
+
+test('words at the edge of a line never end up in a new line of the other side', async t => {
+  const backend = new Backend(await Daemon.start(t))
+  const merges = [
+    ['Milk\nEggs\nTea', 'Milk\nGreen Tea', 'Milk\nEggs\nGreen Tea'],
+    ['Milk\nTea\nEggs', 'Milk\nTea bags', 'Milk\nTea bags\nEggs'],
+  ]
+  for (const prefix of PREFIXES) {
+    for (const [added, typed, merged] of merges) {
+      for (const [current, written] of [[added, typed], [typed, added]]) {
+        // The ids of the writers decide which comes first, so the write may also be refused.
+        const { status, content } = await race(backend, prefix, texts('Milk\nTea', current, written))
+        assert.equal(content.body, status === 409 ? current : merged)
+      }
+    }
   }
 })
 

@@ -60,7 +60,7 @@ pub(super) fn check(new: &Value, old: Option<&Value>, path: &Pointer) -> Result<
     let reason = if !holds_text(node) {
         format!("a {kind} holds items, rows or cells, so a paragraph must be inside one of those")
     } else if survey.containers.contains(kind) {
-        format!("a {kind} holds blocks, so its text must be inside one, such as a paragraph")
+        format!("a {kind} holds blocks, so its text must be inside a block, such as a paragraph")
     } else {
         format!("a {kind} with text cannot hold a block; put them side by side, with the text in a paragraph")
     };

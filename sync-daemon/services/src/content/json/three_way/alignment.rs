@@ -103,6 +103,13 @@ impl Alignment {
         gap.new.clone().filter(|to| self.matches[*to] == ElementMatch::New).collect()
     }
 
+    /// Whether this side has a new element directly before or after one of the base.
+    pub(super) fn adds_beside(&self, index: usize) -> bool {
+        let Some(target) = self.targets[index] else { return false };
+        let mut neighbours = target.checked_sub(1).into_iter().chain([target + 1]);
+        neighbours.any(|neighbour| self.matches.get(neighbour) == Some(&ElementMatch::New))
+    }
+
     /// The indices of the new elements in the place of one of the base.
     pub(super) fn replacements(&self, index: usize) -> Vec<usize> {
         let gap = self.gaps.get(self.gaps.partition_point(|gap| gap.old.end <= index));

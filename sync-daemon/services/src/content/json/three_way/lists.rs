@@ -121,7 +121,20 @@ impl Review<'_> {
     /// Reviews an element of the base that the write has too.
     fn element(&mut self, lists: &Lists<'_>, index: usize) -> Option<Value> {
         let versions = [Some(&lists.base[index]), lists.written(index), lists.current(index)];
+        if let Some(written) = lists.written(index)
+            && lists.theirs.adds_beside(index)
+            && self.is_mixed_with_new_line(&lists.base[index], written)
+        {
+            let change = self.change(Side::Ours, versions[0], versions[1]);
+            self.at_index(index, |review| review.refuse(&change, versions));
+            return versions[0].cloned();
+        }
         self.at_index(index, |review| review.value(versions))
+    }
+
+    /// In a single text, words at the edge of a line and a new line beside it compete for one place.
+    fn is_mixed_with_new_line(&self, line: &Value, changed: &Value) -> bool {
+        self.reviews_lines() && self.has_left_words_behind(line, changed)
     }
 
     fn gap(&mut self, lists: &mut Lists<'_>, gap: &Gap, rest: &mut Vec<Value>) {
@@ -225,7 +238,12 @@ impl Review<'_> {
         }
         let namesake =
             record_id(element).and_then(|id| lists.their_records.get(&id)).filter(|_| !change.is_move);
-        if namesake.is_some() || self.is_unwanted(change) {
+        let mut neighbours = gap.start.checked_sub(1).into_iter().chain([gap.end]);
+        let takes_typing = neighbours.any(|index| {
+            let Some(line) = lists.base.get(index) else { return false };
+            lists.current(index).is_some_and(|current| self.is_mixed_with_new_line(line, current))
+        });
+        if namesake.is_some() || takes_typing || self.is_unwanted(change) {
             let versions = [None, Some(element), namesake.copied()];
             self.at_index(gap.start, |review| review.refuse(change, versions));
             return None;
