@@ -133,9 +133,9 @@ const ROUTES: &[Route] = &[
     route(Post, Prefix(sync_daemon_services::internal::command::ROUTE), Token, |r| command::post(r).boxed())
         .taking(&["lease", "fence"]),
     route(Get, Exact("/v1/messages"), Token, |r| gateways::listen_to_rooms(r).map(write::either).boxed())
-        .taking(&["prefix", "wait"]),
+        .taking(&["prefix", "wait", "missed"]),
     route(Get, Prefix(MESSAGES), Token, |r| gateways::listen_to_room(r).map(write::either).boxed())
-        .taking(&["wait"]),
+        .taking(&["wait", "missed"]),
     route(Post, Prefix(MESSAGES), Token, |r| gateways::send_message(r).map(write::either).boxed()),
     route(Get, Prefix("/v1/presence/"), Token, |r| gateways::get_presence(r).map(write::either).boxed())
         .taking(&["wait"]),

@@ -54,9 +54,12 @@ describe('the query of a client', { concurrency: 3 }, () => {
     const manual = readFileSync(new URL('../../../docs/clients.md', import.meta.url), 'utf8')
     const [code] = /^function syncAuth.*?^}/ms.exec(manual)
     const { daemon } = await start(t, new Function('userOf', `return ${code}`)(() => 'ada'))
-    for (const [query, scope] of [['editorVersion=2', 'read-write'], ['editorVersion=1', 'readonly'], ['', 'readonly'], ['editorVersion=3', 'read-write']]) {
+    for (const query of ['editorVersion=2', 'editorVersion=3']) {
       const { provider } = await synced(withQuery(t, daemon, query, { token: 'secret' }))
-      assert.equal(provider.authorizedScope, scope, query)
+      assert.equal(provider.authorizedScope, 'read-write', query)
+    }
+    for (const query of ['editorVersion=1', '']) {
+      await when('the old editor is refused', onAuthenticationFailed => withQuery(t, daemon, query, { token: 'secret', onAuthenticationFailed }))
     }
   })
 

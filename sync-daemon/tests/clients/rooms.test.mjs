@@ -6,6 +6,7 @@ import { get } from 'node:http'
 import { describe, test } from 'node:test'
 import { HocuspocusProvider, HocuspocusProviderWebsocket } from '@hocuspocus/provider'
 import { EventSource } from 'eventsource'
+import * as Y from 'yjs'
 import { connectRepo, openDocument } from './support/automerge.mjs'
 import { Backend } from './support/backend.mjs'
 import { defer } from './support/cleanup.mjs'
@@ -189,6 +190,37 @@ describe('stateless messages', { concurrency: 3 }, () => {
     greet(editor('ada'), 'hello')
     await until('the greeting arrives', () => stream.messages.length > 0)
     assert.deepEqual(stream.payloads(), ['hello'])
+  })
+
+  test('a stream can start with those that had no listener, and they name a short version', async t => {
+    const daemon = await Daemon.start(t, '--keys', keys)
+    const updates = Array.from({ length: 100 }, () => {
+      const doc = new Y.Doc()
+      doc.getText('text').insert(0, 'x')
+      return Y.encodeStateAsUpdate(doc)
+    })
+    await new Backend(daemon, BACKEND).post('yjs/room', Y.mergeUpdates(updates))
+    const ada = await join(t, daemon, 'room', editor('ada'))
+    ada.provider.sendStateless('early')
+    ada.provider.document.getText('text').insert(0, 'y')
+    await until('the daemon has the later edit', async () => (await new Backend(daemon, BACKEND).json('doc/yjs/room')).text.includes('y'))
+
+    const first = await listen(t, daemon, 'messages?missed=true')
+    await until('the early message arrives', () => first.messages.length > 0)
+    const second = await listen(t, daemon, 'messages?missed=true')
+    ada.provider.sendStateless('late')
+    await until('both have the late one', () => first.messages.length === 2 && second.messages.length > 0)
+    assert.deepEqual(first.payloads(), ['early', 'late'])
+    assert.deepEqual(second.payloads(), ['late'])
+    assert.match(first.messages[0].version, /^sum\./)
+  })
+
+  test('a fleet without its bus does not call a room empty', { skip }, async t => {
+    const database = await Database.start(t)
+    const member = await database.member({ args: ['--keys', keys] })
+    await database.redis.crash()
+    await until('the outage is noticed', async () => (await new Backend(member, BACKEND).request('GET', 'presence/yjs/room?wait=0')).status === 503)
+    assert.equal((await trySend(member, 'yjs/room', { payload: 'lost' })).status, 503)
   })
 
   test('the rooms of one connection are kept apart', async t => {

@@ -62,6 +62,8 @@ pub(crate) enum SendError {
         "the payload and the names of its sender or recipients exceed {MAX_BROADCAST_BYTES} bytes together"
     )]
     LongNames,
+    #[error("the other members of the fleet cannot be reached, because the bus is down")]
+    NoBus,
     #[error(transparent)]
     Peer(#[from] PeerError),
 }
@@ -87,7 +89,8 @@ impl Hub {
     }
 
     /// Receives what clients send in these rooms from now on. All their names start with `prefix`.
-    pub(crate) async fn listen(&self, prefix: &str, rooms: Interest) -> Listener {
+    /// With `wants_missed`, that includes the latest messages which no listener here has received.
+    pub(crate) async fn listen(&self, prefix: &str, rooms: Interest, wants_missed: bool) -> Listener {
         let mut subscription = None;
         if let Some(store) = self.documents.store().shared() {
             // Following the rooms instead would read all of them from the database.
@@ -95,7 +98,7 @@ impl Hub {
             begun.await;
             subscription = Some(channel);
         }
-        self.listeners.add(rooms, subscription)
+        self.listeners.add(rooms, subscription, wants_missed)
     }
 
     /// Sends a backend's message to the Hocuspocus clients of a room.
@@ -105,6 +108,7 @@ impl Hub {
         recipients: Recipients,
         payload: &str,
     ) -> Result<(), SendError> {
+        self.check_bus()?;
         self.publish(doc, &Notice::ToClients(recipients), payload).await
     }
 
@@ -116,7 +120,7 @@ impl Hub {
         payload: &str,
     ) -> Result<(), SendError> {
         let version = self.documents.version(doc).await?;
-        let version = (!version.is_empty()).then(|| VersionToken::from(&version).to_string());
+        let version = (!version.is_empty()).then(|| VersionToken::short(version).to_string());
         self.publish(doc, &Notice::FromClient { sender, version }, payload).await
     }
 
@@ -126,6 +130,7 @@ impl Hub {
         doc: &DocId,
         wait: Duration,
     ) -> Result<Vec<Connection>, SendError> {
+        self.check_bus()?;
         // In a fleet, this also makes the lane follow the room, so that it hears the answers.
         let has_daemons = self.documents.with(doc, |driver, _| driver.has_daemons()).await?;
         let mut all = Vec::new();
@@ -135,6 +140,12 @@ impl Hub {
         all.extend(self.members.connections(doc));
         all.sort();
         Ok(all)
+    }
+
+    /// Without the bus, a backend would take the silence of the other members for an empty room.
+    fn check_bus(&self) -> Result<(), SendError> {
+        let status = self.documents.store().shared().and_then(|store| store.bus_status());
+        if status.is_some_and(|status| status.outage.is_some()) { Err(SendError::NoBus) } else { Ok(()) }
     }
 
     /// Asks the other daemons for their connections to a room. Only those that have some answer, so this takes all of `wait`.

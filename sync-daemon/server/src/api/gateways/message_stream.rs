@@ -57,7 +57,9 @@ impl Events for MessageStream {
             };
             // This comes after the wait, so that nothing sent after the token's end gets out.
             if self.granted.has_expired() {
-                return Err("the access token has expired or was revoked".to_owned());
+                return Err(
+                    "the access token has expired, was revoked, or has to be checked again".to_owned()
+                );
             }
             if let Some(message) = message {
                 return Ok(data(&*message));

@@ -10,7 +10,7 @@ use serde_json::json;
 use sync_daemon_engine::internal::net::budget::Budget;
 
 use super::message_stream::MessageStream;
-use crate::api::docs::{gone, readable_doc, wait_time};
+use crate::api::docs::{flag, gone, readable_doc, wait_time};
 use crate::api::problem::Problem;
 use crate::api::response::{self, Response, problem};
 use crate::api::write::{Handled, over_quota, writable_doc};
@@ -91,7 +91,7 @@ pub(crate) async fn listen_to_rooms(request: Request) -> Handled {
 
 async fn listen(request: &Request, prefix: &str, rooms: Interest) -> Handled {
     let lifetime = wait(request)?;
-    let listener = request.gateways().hub.listen(prefix, rooms).await;
+    let listener = request.gateways().hub.listen(prefix, rooms, flag(request, "missed")?).await;
     Ok(MessageStream::new(request, listener, lifetime).into_response())
 }
 
@@ -135,6 +135,7 @@ fn wait(request: &Request) -> Result<Option<Duration>, Problem> {
 fn unsent(error: SendError) -> Problem {
     match error {
         SendError::Peer(error) => error.into(),
+        SendError::NoBus => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error),
         too_long => Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", too_long),
     }
 }
