@@ -136,6 +136,17 @@ test('after the workspace is closed, both statuses report an edit', async t => {
   await eventually(() => codes.at(-1), 'closed')
 })
 
+test('a lost edit of a document without a workspace is logged once', async t => {
+  const warn = t.mock.method(console, 'warn', () => {})
+  const doc = await openDoc(t, { name: NAME })
+  await doc.close()
+  doc.put('title', 'late')
+  doc.put('title', 'later')
+  assert.equal(doc.status.error.code, 'closed')
+  assert.equal(warn.mock.callCount(), 1)
+  assert.match(warn.mock.calls[0].arguments[0], /^notes\/a: .*closed/)
+})
+
 test('an edit after a logout is not stored', async t => {
   const directory = newDirectory(t)
   const doc = await closedDoc(await openNotes(t, { directory }))

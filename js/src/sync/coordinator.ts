@@ -222,6 +222,8 @@ export class Coordinator {
   #handleLateEdit(): void {
     const saving = this.#saveLate?.()
     if (saving !== undefined && saving === this.#lateSaving) return
+    // The component that showed the status has usually gone with the document, so nobody would see the error there.
+    if (saving === undefined && this.#lateFailure !== CLOSED) console.warn(`${this.#name}: ${CLOSED.message}`)
     this.#lateSaving = saving
     this.#lateFailure = saving === undefined ? CLOSED : undefined
     if (saving === undefined) return
