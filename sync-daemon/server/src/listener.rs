@@ -184,8 +184,6 @@ impl Server {
 
     fn abort(&self) -> Option<JoinHandle<()>> {
         self.api.close();
-        // Starting to drain ends the idle connections, which would keep the peer's parts alive.
-        self.api.drain().now_or_never();
         self.accepting.lock().unwrap_or_else(PoisonError::into_inner).take().inspect(JoinHandle::abort)
     }
 }
@@ -265,7 +263,9 @@ async fn serve_connection(
     let _ = stream.set_nodelay(true);
     let (is_spare, slot, has_asked) = (slot.is_spare(), Arc::new(slot), AtomicBool::new(false));
     let counted = Arc::clone(&slot);
-    let idle = Idle::new(idle_timeout, move || counted.is_scarce());
+    let server = Arc::clone(&api);
+    // The idle connections of a stopped peer end early too, because they keep its parts alive.
+    let idle = Idle::new(idle_timeout, move || counted.is_scarce() || server.is_closed());
     let handle = |request| {
         has_asked.store(true, Ordering::Relaxed);
         let response = router::handle(Arc::clone(&api), request, address, Arc::clone(&slot));

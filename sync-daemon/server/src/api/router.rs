@@ -1,7 +1,6 @@
 //! Routes a request with axum, and checks its origin, token, host name and permissions on the way.
 
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -90,7 +89,7 @@ async fn route(
     address: SocketAddr,
     slot: Arc<ConnectionSlot>,
 ) -> Response {
-    if api.is_closed.load(Ordering::Relaxed) {
+    if api.is_closed() {
         return response::stopping();
     }
     let metrics = api.services.documents.metrics().clone();
