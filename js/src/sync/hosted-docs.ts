@@ -28,6 +28,7 @@ export class HostedDocs {
   readonly #updated = new Set<string>()
   readonly #rebases = new Queues()
   #sweepTimer: Timer | undefined
+  #isClosed = false
 
   constructor(session: RawSession, data: LocalData, events: HostedDocsEvents) {
     this.#session = session
@@ -93,6 +94,7 @@ export class HostedDocs {
 
   /** No call of the session or of a copy may be running. */
   close(): void {
+    this.#isClosed = true
     clearTimeout(this.#sweepTimer)
     for (const hosted of this.#byName.values()) hosted.close()
   }
@@ -110,6 +112,8 @@ export class HostedDocs {
   }
 
   #sweep(): void {
+    // A test that installs fake timers keeps `close` from clearing a real one.
+    if (this.#isClosed) return
     this.#sweepTimer = undefined
     for (const [name, hosted] of this.#byName) {
       if (hosted.idleMs >= IDLE_MS) this.#release(name)
