@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, 
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import * as Automerge from '@automerge/automerge'
 import { Repo, isValidAutomergeUrl } from '@automerge/automerge-repo'
@@ -203,6 +204,8 @@ test('a damaged chunk of automerge-repo is named, and costs only the changes tha
     await repo.flush()
     chunks.push(Object.entries(files(folder)).find(([, bytes]) => bytes.includes(card)))
   }
+  // The repo also saves on a timer of 100 ms, which must not write into the folder while it is renamed.
+  await sleep(500)
   const [path, bytes] = chunks[1]
   writeFileSync(join(folder, path), bytes.toString('latin1').replace('second', 'secund'), 'latin1')
   // A file system that ignores case keeps the spelling of the first id that started with these letters.
