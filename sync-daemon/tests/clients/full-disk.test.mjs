@@ -14,7 +14,7 @@ const skip = (process.platform !== 'linux' || process.getuid() !== 0) && 'needs 
 
 test('Hocuspocus: edits made on a full disk are acknowledged once it has room', { skip }, async t => {
   const daemon = await Daemon.start(t)
-  const [dir] = /\/\S+\/data-\w+/.exec(daemon.log)
+  const dir = daemon.dataDir
   await daemon.stop('SIGKILL')
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'tmpfs', dir])
   defer(t, () => execFileSync('umount', ['-l', dir]))
