@@ -8,10 +8,20 @@ export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} # nothing is built twice in one
 # Programs are run from here, because `cargo run` would rebuild the library with the features of a single package.
 built=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
 
+# Sets $cpu to the seconds of processor time that the finished commands of this shell have used.
+read_cpu() {
+    local file
+    file=$(mktemp)
+    times >"$file" # in a pipe, it would report on a new shell
+    cpu=$(awk -F '[ms ]+' 'NR == 2 { printf "%d", 60 * ($1 + $3) + $2 + $4 }' "$file")
+    rm "$file"
+}
+
 # Begins a step, and prints how long the previous one took.
 step() {
-    [ -z "${began:-}" ] || echo "-- took $((SECONDS - began)) s"
-    began=$SECONDS
+    read_cpu
+    [ -z "${began:-}" ] || echo "-- took $((SECONDS - began)) s, and $((cpu - cpu_before)) s of processor time"
+    began=$SECONDS cpu_before=$cpu
     printf '\n== %s\n' "$*"
 }
 

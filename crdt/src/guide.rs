@@ -105,7 +105,7 @@
 //! | `proptest` | module `strategy`: strategies for property tests |
 //! | `arbitrary` | `Arbitrary` for plain values, versions and schedules, for use in fuzz targets |
 //!
-//! `docs/formats.md` in the repository specifies all encodings.
+//! `docs/internals/formats.md` in the repository specifies all encodings.
 
 #[cfg(doc)]
 use crate::*;

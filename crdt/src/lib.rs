@@ -99,7 +99,3 @@ pub use serde_value::{Serde, SerdeError};
 
 #[doc(hidden)] // the paths of release 0.3.0
 pub use internal::*;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../README.md")]
-struct Readme;

@@ -14,7 +14,7 @@ fn top() -> PathBuf {
 #[test]
 fn files_named_in_the_architecture_exist() {
     let text = std::fs::read_to_string(top().join("ARCHITECTURE.md")).unwrap();
-    let text = text + &std::fs::read_to_string(top().join("docs/design.md")).unwrap();
+    let text = text + &std::fs::read_to_string(top().join("docs/internals/design.md")).unwrap();
     // A path may start at the top of the repository, at a crate's sources, or anywhere in between.
     let roots = crate_roots();
     let dirs: Vec<&Path> =

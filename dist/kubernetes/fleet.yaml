@@ -1,4 +1,4 @@
-# A fleet of three daemons. docs/hosting.md says how to use it, and what was checked.
+# A fleet of three daemons. docs/production/hosting.md says how to use it, and what was checked.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -54,7 +54,7 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 5
             timeoutSeconds: 5
-          # See docs/sizing.md.
+          # See docs/production/sizing.md.
           resources:
             requests: { cpu: 500m, memory: 1Gi }
           securityContext:

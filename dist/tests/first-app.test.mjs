@@ -44,7 +44,7 @@ async function visit(browser, url) {
 test('two users share the shopping list through `npx sync-daemon run`', async t => {
   const options = ['--listen', '127.0.0.1:0', '--data-dir', 'data', '--origin', 'http://127.0.0.1:*']
   const daemon = await serve(t, 'npx', [...NPX_DAEMON, 'run', ...options])
-  const sample = sampleOf('javascript.md', 'ts')
+  const sample = sampleOf('apps/javascript/first-app.md', 'ts')
   assert.ok(sample.includes(MANUALS_ADDRESS))
   writeFileSync(join(APP, 'src/main.ts'), sample.replace(MANUALS_ADDRESS, daemon))
   const site = await serve(t, 'npm', ['run', 'dev', '--', '--host', '127.0.0.1', '--port', '0'])

@@ -1,5 +1,5 @@
 // A name that is reused stands for one document after another. This device keeps one copy for each name, whereas a daemon
-// knows each document by an id of its own. `docs/formats.md` specifies the ids.
+// knows each document by an id of its own. `docs/internals/formats.md` specifies the ids.
 
 const MARK = '\ufdd1'
 const LATER_ID = /^(.+)\ufdd1[1-9]\d*$/su

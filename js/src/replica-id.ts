@@ -14,7 +14,7 @@ export function newReplicaId(): string {
 
 const IDS_PER_NAME = 0x10000
 
-/** The ids that a daemon makes the own ids of a user whose connection greets with their wildcard. `docs/formats.md` has the rule. */
+/** The ids that a daemon makes the own ids of a user whose connection greets with their wildcard. `docs/internals/formats.md` has the rule. */
 export class IdFamily {
   readonly #seed = newReplicaId()
   readonly wildcard = `ffffffff-ffff${this.#seed.slice(13)}`

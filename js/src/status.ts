@@ -1,6 +1,6 @@
 // What an opened document or a workspace reports about its local copy and its daemon.
 
-/** `docs/javascript-sync.md` describes these, and `docs/vaults.md` those from `not-a-member` on. */
+/** `docs/apps/javascript/sync.md` describes these, and `docs/apps/vaults.md` those from `not-a-member` on. */
 export type SyncErrorCode =
   | 'storage-full'
   | 'storage-unavailable'

@@ -30,7 +30,7 @@ const COMPILERS = {
 }
 
 async function load(framework) {
-  const contents = COMPILERS[framework](sampleOf('javascript-bindings.md', framework))
+  const contents = COMPILERS[framework](sampleOf('apps/javascript/bindings.md', framework))
   const { outputFiles } = await build({ stdin: { contents, resolveDir: import.meta.dirname }, bundle: true, minify: true, format: 'esm', write: false })
   return import(`data:text/javascript,${encodeURIComponent(outputFiles[0].text)}`)
 }

@@ -14,7 +14,7 @@ import { sampleOf } from './support/manual.mjs'
 const manifest = JSON.parse(readFileSync(join(PACKAGE_DIR, 'package.json'), 'utf8'))
 const SUBPATHS = Object.keys(manifest.exports).filter(path => !/\.(json|wasm)$/.test(path)).map(path => manifest.name + path.slice(1))
 const UNBUNDLED = `./node_modules/${manifest.name}/dist/index.js`
-const FIRST_EXAMPLE = sampleOf('javascript.md', 'ts')
+const FIRST_EXAMPLE = sampleOf('apps/javascript/first-app.md', 'ts')
 
 const project = new Project()
 let browser, packedFiles
@@ -82,7 +82,7 @@ for (const mode of ['development', 'production']) {
       'index.html': html('/src/main.ts'),
       'src/main.ts': FIRST_EXAMPLE.replaceAll('ws://127.0.0.1:7420', daemon.url),
       'slim.html': html('/slim.js'),
-      'slim.js': `${sampleOf('javascript-loading.md', 'js').replace('ws://127.0.0.1:7420', daemon.url)}\ndocument.body.append(doc.get('groceries'))`,
+      'slim.js': `${sampleOf('apps/javascript/loading.md', 'js').replace('ws://127.0.0.1:7420', daemon.url)}\ndocument.body.append(doc.get('groceries'))`,
       'vite-worker.html': html('/vite-page.js'),
       'vite-page.js': askingWorker('vite-worker.js'),
       'vite-worker.js': importing(manifest.name, 'use.answer(crdt)'),

@@ -1,4 +1,4 @@
-// Checks the types of the samples for React and text fields in docs/javascript-bindings.md, and uses them in Chromium with a daemon.
+// Checks the types of the samples for React and text fields in docs/apps/javascript/bindings.md, and uses them in Chromium with a daemon.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { eventually } from './support/devices.mjs'
 import { Daemon, defer } from './support/index.mjs'
 
 const PACKAGE = fileURLToPath(new URL('..', import.meta.url))
-const manual = readFileSync(new URL('../../docs/javascript-bindings.md', import.meta.url), 'utf8')
+const manual = readFileSync(new URL('../../docs/apps/javascript/bindings.md', import.meta.url), 'utf8')
 const [sections] = manual.split(/^## CodeMirror/m)
 const samples = Array.from(sections.matchAll(/^```tsx?\r?\n(.*?)^```/gms), ([, code]) => code)
 const COMPILER_OPTIONS = { strict: true, noEmit: true, skipLibCheck: true, jsx: 'react-jsx', module: 'preserve', target: 'es2022', types: [] }

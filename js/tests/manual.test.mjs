@@ -1,4 +1,4 @@
-// Runs the manual's examples. The first one of docs/javascript.md needs a Vite project, and has a test of its own.
+// Runs the manual's examples. The first one of docs/apps/javascript/first-app.md needs a Vite project, and has a test of its own.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,7 @@ import { launch, newProfile, servePage } from './support/browser.mjs'
 import { defer } from './support/index.mjs'
 import { sampleOf } from './support/manual.mjs'
 
-const page = readFileSync(new URL('../../docs/javascript.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/apps/javascript/first-app.md', import.meta.url), 'utf8')
 const [, ...examples] = Array.from(page.matchAll(/^```[jt]s\r?\n(.*?)^```/gms), ([, code]) => code)
 const needsBrowser = code => code.includes('indexedDB')
 const importing = (location, code) => code.replace("'@sync-daemon/crdt'", JSON.stringify(location))
@@ -29,7 +29,7 @@ test('the examples for Node run', async t => {
 })
 
 test('the examples of moves leave the card in the other list', async () => {
-  const { board } = await run(`${sampleOf('moves.md', 'js')}\nexport { board }`)
+  const { board } = await run(`${sampleOf('apps/moves.md', 'js')}\nexport { board }`)
   assert.deepEqual(board.toJSON(), { todo: [], done: [{ id: 1, notes: 'Bring a tent.' }] })
   const { doc } = await run(`${sampleOf('troubleshooting.md', 'js')}\nexport { doc }`)
   assert.deepEqual(doc.toJSON(), { todo: [], done: [{ id: 1, title: 'Pack' }] })

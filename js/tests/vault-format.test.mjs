@@ -1,4 +1,4 @@
-// Decodes the frozen sample of a vault by docs/vault-format.md alone, with other libraries than the product's.
+// Decodes the frozen sample of a vault by docs/internals/vault-format.md alone, with other libraries than the product's.
 // If this needs a fact that is not on that page, mend the page.
 import assert from 'node:assert/strict'
 import { createHash, createPrivateKey, createPublicKey, hkdfSync, verify } from 'node:crypto'

@@ -424,7 +424,7 @@ test('tokens and quotas apply to a vault, and their refusals name the document',
 
 test('the example of the manual runs', async t => {
   const [world, directory] = [await World.start(t), newDirectory(t)]
-  const [, code] = /^```js\n(.*?)^```/ms.exec(readFileSync(new URL('../../docs/vaults.md', import.meta.url), 'utf8'))
+  const [, code] = /^```js\n(.*?)^```/ms.exec(readFileSync(new URL('../../docs/apps/vaults.md', import.meta.url), 'utf8'))
   const log = t.mock.method(console, 'log', () => {})
   const local = code
     .replace('@sync-daemon/crdt/vault', import.meta.resolve('@sync-daemon/crdt/vault'))

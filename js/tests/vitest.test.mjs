@@ -20,7 +20,7 @@ function newProject(t) {
   for (const part of ['dist', 'package.json']) cpSync(pathOf(`../${part}`), join(installed, part), { recursive: true })
   for (const name of ['vitest', 'ws']) symlinkSync(pathOf(`../node_modules/${name}`), join(root, 'node_modules', name), 'junction')
   cpSync(pathOf('vitest'), root, { recursive: true })
-  writeFileSync(join(root, 'manual.spec.mjs'), sampleOf('javascript-testing.md', 'js'))
+  writeFileSync(join(root, 'manual.spec.mjs'), sampleOf('apps/javascript/testing.md', 'js'))
   return root
 }
 

@@ -9,90 +9,45 @@ macro_rules! pages {
             mod $name {}
         )*
 
-        #[test]
-        fn every_page_is_listed() -> std::io::Result<()> {
-            for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs"))? {
-                let page = format!("docs/{}", entry?.file_name().to_string_lossy());
-                assert!(!page.ends_with(".md") || [$($path),*].contains(&page.as_str()), "{page} is not listed");
-            }
-            Ok(())
-        }
+        #[cfg(test)]
+        const LISTED: &[&str] = &[$($path),*];
     };
 }
 
 pages! {
     readme: "README.md",
-    api: "docs/api.md",
-    attachments: "docs/attachments.md",
-    authors: "docs/authors.md",
-    backup: "docs/backup.md",
-    benchmarks: "docs/benchmarks.md",
-    browsers: "docs/browsers.md",
-    changes: "docs/changes.md",
-    clients: "docs/clients.md",
+    apps_attachments: "docs/apps/attachments.md",
+    apps_moves: "docs/apps/moves.md",
+    apps_rust_documents: "docs/apps/rust/documents.md",
+    apps_rust_editors: "docs/apps/rust/editors.md",
+    apps_rust_first_app: "docs/apps/rust/first-app.md",
+    apps_rust_replication: "docs/apps/rust/replication.md",
+    apps_rust_typed: "docs/apps/rust/typed.md",
+    apps_rust_types: "docs/apps/rust/types.md",
+    apps_rust_values: "docs/apps/rust/values.md",
+    apps_vaults: "docs/apps/vaults.md",
+    backend_changes: "docs/backend/changes.md",
+    backend_leases: "docs/backend/leases.md",
     concepts: "docs/concepts.md",
-    configuration: "docs/configuration.md",
-    console: "docs/console.md",
-    daemon: "docs/daemon.md",
-    deployments: "docs/deployments.md",
-    design: "docs/design.md",
-    documents: "docs/documents.md",
-    editors: "docs/editors.md",
-    external_protocol: "docs/external-protocol.md",
-    fleet: "docs/fleet.md",
-    formats: "docs/formats.md",
-    guarantees: "docs/guarantees.md",
-    http: "docs/http.md",
-    access: "docs/access.md",
-    identity: "docs/identity.md",
-    index: "docs/index.md",
-    installing: "docs/installing.md",
-    javascript: "docs/javascript.md",
-    javascript_bindings: "docs/javascript-bindings.md",
-    javascript_loading: "docs/javascript-loading.md",
-    javascript_rich_text: "docs/javascript-rich-text.md",
-    javascript_storage: "docs/javascript-storage.md",
-    javascript_sync: "docs/javascript-sync.md",
-    javascript_testing: "docs/javascript-testing.md",
-    javascript_workspaces: "docs/javascript-workspaces.md",
-    leases: "docs/leases.md",
-    migrating: "docs/migrating.md",
-    monitoring: "docs/monitoring.md",
-    operations: "docs/operations.md",
-    pairing: "docs/pairing.md",
-    peers: "docs/peers.md",
-    python: "docs/python.md",
-    quotas: "docs/quotas.md",
-    deleting: "docs/deleting.md",
-    replication: "docs/replication.md",
-    retention: "docs/retention.md",
-    rich_text_format: "docs/rich-text-format.md",
-    rooms: "docs/rooms.md",
-    scaling: "docs/scaling.md",
-    security: "docs/security.md",
-    store: "docs/store.md",
-    summary: "docs/SUMMARY.md",
-    syncing: "docs/syncing.md",
-    testing: "docs/testing.md",
-    known_bugs: "docs/known-bugs.md",
-    testing_external: "docs/testing-external.md",
-    testing_live: "docs/testing-live.md",
-    typed: "docs/typed.md",
-    types: "docs/types.md",
-    upgrading: "docs/upgrading.md",
-    json: "docs/json.md",
-    moves: "docs/moves.md",
-    values: "docs/values.md",
-    vault_format: "docs/vault-format.md",
-    vaults: "docs/vaults.md",
-    versions: "docs/versions.md",
-    webhooks: "docs/webhooks.md",
-    writers: "docs/writers.md",
-    hosting: "docs/hosting.md",
-    modeling: "docs/modeling.md",
-    sites: "docs/sites.md",
-    sizing: "docs/sizing.md",
-    stability: "docs/stability.md",
-    troubleshooting: "docs/troubleshooting.md",
-    yjs: "docs/yjs.md",
+    daemons_peers: "docs/daemons/peers.md",
+    fuzzing_rust: "docs/fuzzing/rust.md",
+    production_security: "docs/production/security.md",
+}
+
+#[test]
+fn every_page_with_rust_is_listed() -> std::io::Result<()> {
+    let top = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    let mut folders = vec![String::from("docs")];
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(top.join(&folder))? {
+            let entry = entry?;
+            let path = format!("{folder}/{}", entry.file_name().to_string_lossy());
+            if entry.file_type()?.is_dir() {
+                folders.push(path);
+            } else if path.ends_with(".md") && std::fs::read_to_string(entry.path())?.contains("```rust") {
+                assert!(LISTED.contains(&path.as_str()), "{path} is not listed");
+            }
+        }
+    }
+    Ok(())
 }

@@ -70,7 +70,7 @@ export function flagsPage(): string {
   return blocks(
     '# Commands and flags',
     'This is what `sync-daemon --help` prints for each command. The name below a flag is its environment variable.\n' +
-      '[Configuration](../configuration.md) explains the configuration file and reloading.',
+      '[Configuration](../daemons/configuration.md) explains the configuration file and reloading.',
     command([], new Map()),
   )
 }

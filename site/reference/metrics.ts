@@ -42,7 +42,7 @@ export function metricsPage(ofDaemon: string, ofMember: string): string {
   return blocks(
     '# Metrics',
     '`GET /metrics` returns these in the Prometheus text format. Each name has the prefix `sync_daemon_`.\n' +
-      '[Monitoring](../monitoring.md) says which to watch.',
+      '[Monitoring](../production/monitoring.md) says which to watch.',
     '## All daemons',
     "The store's size and free space need a data directory, and the certificate's expiry needs TLS.",
     table(['metric', 'type', 'meaning'], common.map(row)),

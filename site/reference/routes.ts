@@ -127,7 +127,7 @@ export function routesPage(json: string): string {
   return blocks(
     '# HTTP routes',
     'This is the OpenAPI document that each daemon serves at `/v1/openapi.json`, from which you can generate a client.\n' +
-      '[The backend API](../api.md) has examples.',
+      '[The backend API](../backend/api.md) has examples.',
     prose(document.info.description),
     ...groups,
     '## Errors',

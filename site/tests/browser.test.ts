@@ -74,7 +74,7 @@ await test('the search finds a page', async (t) => {
   const page = await openSite(t)
   await page.getByRole('button', { name: /search/i }).click()
   await page.getByRole('searchbox').pressSequentially('webhooks')
-  await page.locator('#mdbook-searchresults a[href^="webhooks.html"]').first().click()
+  await page.locator('#mdbook-searchresults a[href^="backend/webhooks.html"]').first().click()
   await page
     .getByRole('main')
     .getByRole('heading', { level: 1, name: /webhooks/i })
@@ -82,8 +82,8 @@ await test('the search finds a page', async (t) => {
 })
 
 for (const [name, file] of [
-  ['stopCapturing', 'javascript.html'],
-  ['presence.subscribe', 'javascript-sync.html'],
+  ['stopCapturing', 'apps/javascript/first-app.html'],
+  ['presence.subscribe', 'apps/javascript/sync.html'],
   ['sync_daemon_authors_held_back', 'reference/metrics.html'],
 ] as const) {
   await test(`the search finds ${name}`, async (t) => {

@@ -15,7 +15,7 @@ use crate::run::run;
 use crate::server::Kind;
 use crate::works::{Bench, until_durable};
 
-/// A document is compacted when it has more deltas than this, see `docs/store.md`.
+/// A document is compacted when it has more deltas than this, see `docs/internals/store.md`.
 const DELTAS: usize = 512;
 /// The size of each one: 30 MB in total.
 const DELTA_BYTES: usize = 60_000;

@@ -22,7 +22,7 @@
 //!    `crdt/testkit/src/own/meaning.rs`, and list the type in `crdt/kit/src/own.rs`. `crdt-fuzz fuzz NAME`
 //!    then checks every law.
 //! 7. List it in `sync-daemon/services/src/builtin/store.rs`, so that `get` can show it.
-//! 8. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
+//! 8. Specify the encoding in `docs/internals/formats.md`, and add a case to the golden tests.
 //!
 //! These steps make the type usable in a `Replica`, in a typed document and inside the maps. To offer it in a
 //! `Doc` as well, follow the steps in `crdt/doc/src/state/leaf.rs`. That extends the document format, and older

@@ -1,7 +1,7 @@
 //! Rich text as a tree of blocks, which is read and written as the JSON of ProseMirror.
 //!
 //! The whole tree is stored in one text and its marks, so splitting, joining, wrapping and moving a block never copy a
-//! character. `docs/rich-text-format.md` describes the stored form and the reasons for it.
+//! character. `docs/internals/rich-text-format.md` describes the stored form and the reasons for it.
 //!
 //! | module | job |
 //! |---|---|

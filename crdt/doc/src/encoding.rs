@@ -1,4 +1,4 @@
-//! The binary formats of a document. `docs/formats.md` specifies them.
+//! The binary formats of a document. `docs/internals/formats.md` specifies them.
 //!
 //! | file | format |
 //! |---|---|

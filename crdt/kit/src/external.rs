@@ -1,4 +1,4 @@
-//! `crdt-fuzz external`: tests a type in another process. `docs/external-protocol.md` describes the protocol.
+//! `crdt-fuzz external`: tests a type in another process. `docs/fuzzing/protocol.md` describes the protocol.
 //!
 //! | module | job |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The frames of the protocol and their encoding. `docs/formats.md` in the repository specifies the bytes.
+//! The frames of the protocol and their encoding. `docs/internals/formats.md` in the repository specifies the bytes.
 //!
 //! A message is one or more frames, each encoded as `[type][length][body]`. Frames of unknown type are
 //! skipped. Documents and replicas appear as indices into the sender's [dictionary](super::link::wire).

@@ -57,14 +57,14 @@
 //! | `clock_skew.rs` | events that are held back because of their timestamps |
 //! | `link.rs`, `link/` | one connection: handshake, permissions, gossip, anti-entropy, transfers |
 //! | `docs.rs`, `docs/` | the documents: their indexes, eviction, offloading, tombstones, buffered deltas |
-//! | `frame.rs`, `frame/` | the encoding of frames, which `docs/formats.md` in the repository specifies |
+//! | `frame.rs`, `frame/` | the encoding of frames, which `docs/internals/formats.md` in the repository specifies |
 //! | `io.rs`, `config.rs`, `index.rs` and others | the vocabulary: inputs, outputs, settings, names, sums |
 //!
 //! To add a frame:
 //!
 //! 1. In `frame.rs`, add a variant to `Frame`, give it an unused type number in `write` and `read`, and pin
 //!    its bytes in the tests there. If it refers to a document, list it in `Frame::doc`, so that permissions
-//!    are checked. Describe it in `docs/formats.md`.
+//!    are checked. Describe it in `docs/internals/formats.md`.
 //! 2. Older peers skip unknown frames. If the sender must know whether the peer understands the frame, add a
 //!    bit to `Capabilities` in `link/handshake.rs`.
 //! 3. Write `handle_x` on the part that owns the state, and add an arm for it in `node/receive.rs`.

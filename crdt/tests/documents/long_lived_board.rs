@@ -1,4 +1,5 @@
-//! The size of a board of 100 cards that 50 writers have edited for a long time. `docs/retention.md` has the figures.
+//! The size of a board of 100 cards that 50 writers have edited for a long time. `docs/production/retention.md` has the
+//! figures.
 
 use crdt::doc::Shape;
 use crdt::{Doc, ReplicaId, Replicated};

@@ -865,7 +865,7 @@ fn automerge_documents() {
     assert_eq!(copy.automerge().get(ROOT, "votes").unwrap().unwrap().0.as_i64(), Some(3));
 }
 
-/// Frames of every kind, put together by hand from the table in `docs/formats.md`.
+/// Frames of every kind, put together by hand from the table in `docs/internals/formats.md`.
 #[test]
 fn frames_of_every_kind() {
     let all =

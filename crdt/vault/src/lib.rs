@@ -23,7 +23,7 @@
 //! | [`Invitation`], [`Phrase`] | The secrets with which a device joins, and with which the owner recovers. |
 //! | [`FileKey`], [`Presences`] | Encrypt attachments and presence. |
 //!
-//! `docs/vault-format.md` has all formats.
+//! `docs/internals/vault-format.md` has all formats.
 
 pub mod bridge;
 mod crypto;

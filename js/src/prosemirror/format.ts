@@ -1,4 +1,4 @@
-// The rows that the Rust library makes of a rich text, apart from any schema. docs/rich-text-format.md describes the stored form.
+// The rows that the Rust library makes of a rich text, apart from any schema. docs/internals/rich-text-format.md describes the stored form.
 
 import { checkValue } from '../check.js'
 import type { Span } from '../types.js'

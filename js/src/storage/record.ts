@@ -1,4 +1,4 @@
-// The bytes and the key of a stored record. `docs/javascript-storage.md` describes the format.
+// The bytes and the key of a stored record. `docs/internals/javascript-storage.md` describes the format.
 
 import { crc32, spansOf } from '../generated/bindings.js'
 import { messageOf, SyncError } from '../status.js'

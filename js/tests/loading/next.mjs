@@ -18,7 +18,7 @@ before(async () => {
   project.write({
     'next.config.js': "export default { output: 'export' }",
     'app/layout.jsx': 'export default ({ children }) => <html><body>{children}</body></html>',
-    'app/page.jsx': sampleOf('javascript-loading.md', 'jsx'),
+    'app/page.jsx': sampleOf('apps/javascript/loading.md', 'jsx'),
   })
 })
 

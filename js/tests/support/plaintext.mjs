@@ -75,7 +75,7 @@ function numberAt(bytes, at) {
   return [NaN, at]
 }
 
-/** Decodes the Huffman coding of docs/formats.md. */
+/** Decodes the Huffman coding of docs/internals/formats.md. */
 function decodeHuffman(bytes, length) {
   let at = 1
   const next = () => {
@@ -99,7 +99,7 @@ function decodeHuffman(bytes, length) {
   return content
 }
 
-/** The contents of all that looks like a `packed` part of docs/formats.md, wherever it starts. */
+/** The contents of all that looks like a `packed` part of docs/internals/formats.md, wherever it starts. */
 function unpacked(bytes) {
   const [contents, tried] = [[], new Set()]
   for (let at = 0; at < bytes.length; at++) {

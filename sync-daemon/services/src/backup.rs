@@ -1,5 +1,5 @@
 //! Backups: taking one from a running peer, checking one, and restoring one into a data directory or a database.
-//! `docs/backup.md` describes the commands, and `docs/formats.md` specifies the format.
+//! `docs/production/backup.md` describes the commands, and `docs/internals/formats.md` specifies the format.
 //!
 //! | module | job |
 //! |---|---|

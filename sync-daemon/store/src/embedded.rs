@@ -1,4 +1,4 @@
-//! The store: documents on disk, as a write-ahead log in front of a redb database. `docs/store.md` specifies
+//! The store: documents on disk, as a write-ahead log in front of a redb database. `docs/internals/store.md` specifies
 //! the files and tables.
 //!
 //! | thread | module | job |

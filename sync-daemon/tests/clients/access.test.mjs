@@ -1,4 +1,4 @@
-// The recipes of docs/access.md, run as they are printed, with a real OpenID provider and a real client of each protocol.
+// The recipes of docs/production/access.md, run as they are printed, with a real OpenID provider and a real client of each protocol.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -20,7 +20,7 @@ import { openIdProvider } from './support/openid.mjs'
 import { until } from './support/wait.mjs'
 import { hocuspocus, saved, Socket, synced, yWebsocket } from './support/yjs.mjs'
 
-const MANUAL = readFileSync(new URL('../../../docs/access.md', import.meta.url), 'utf8')
+const MANUAL = readFileSync(new URL('../../../docs/production/access.md', import.meta.url), 'utf8')
 const KEY = 'the-signing-key-of-the-access-tests-0123456789'
 const ADMIN = jwt.sign({ sub: 'operator', write: ['*'], sync_admin: true }, KEY)
 const USERS = { ada: { groups: ['acme', 'chess'] }, amy: { groups: ['acme'] }, bob: { groups: ['rival', '*', 'acme/'] } }

@@ -5,7 +5,10 @@ import { describe, test } from 'node:test'
 import { patternOf, promisedLines, Shell, skipWithout, withFreePorts } from './support/shell.mjs'
 import { until } from './support/wait.mjs'
 
-const PAGES = ['retention', 'peers', 'identity', 'access', 'security', 'quotas', 'http', 'pairing']
+const PAGES = [
+  'daemons/pairing', 'daemons/peers',
+  'production/access', 'production/http', 'production/identity', 'production/quotas', 'production/retention', 'production/security',
+]
 const DEFAULT_ADDRESSES = 'export SYNC_LISTEN=127.0.0.1:7420 SYNC_TO=127.0.0.1:7420'
 
 const countErrors = lines => lines.filter(line => /^error:|script\.sh: line|ERROR|panicked/.test(line)).length

@@ -347,7 +347,7 @@ test('the script in the manual exports y-leveldb', async t => {
   }
   await store.destroy()
 
-  const manual = readFileSync(new URL('../../../docs/migrating.md', import.meta.url), 'utf8')
+  const manual = readFileSync(new URL('../../../docs/clients/migrating.md', import.meta.url), 'utf8')
   const [, script] = /### y-leveldb[^]*?```js\r?\n([^]*?)```/.exec(manual)
   const args = database => ['--input-type=module', '--eval', script, 'dump.mjs', join(dir, database), join(dir, 'rooms')]
   const dump = database => promisify(execFile)(process.execPath, args(database), { cwd: new URL('.', import.meta.url) })

@@ -1,4 +1,4 @@
-// Runs docs/operations.md as a reader would, in one Bash session. Each block must print the lines that it marks with `#>`.
+// Runs docs/production/operations.md as a reader would, in one Bash session. Each block must print the lines that it marks with `#>`.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { patternOf, promisedLines, Shell, skipWithout, withFreePorts } from './s
 import { until } from './support/wait.mjs'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const PAGE = readFileSync(join(ROOT, 'docs/operations.md'), 'utf8')
+const PAGE = readFileSync(join(ROOT, 'docs/production/operations.md'), 'utf8')
 
 /** The page's blocks of commands. */
 function steps(page) {

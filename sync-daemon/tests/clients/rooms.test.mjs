@@ -161,7 +161,7 @@ describe('stateless messages', { concurrency: 3 }, () => {
   test('the examples of the manual work as printed', async t => {
     const daemon = await Daemon.start(t, '--keys', keys)
     const [ada, bob] = await Promise.all([join(t, daemon, 'page', editor('ada')), join(t, daemon, 'page', viewer('bob'))])
-    const manual = readFileSync(new URL('../../../docs/rooms.md', import.meta.url), 'utf8')
+    const manual = readFileSync(new URL('../../../docs/clients/rooms.md', import.meta.url), 'utf8')
     const code = [...manual.matchAll(/^```js\n(.*?)^```/gms)].map(([, block]) => block).join('')
     const body = code.replace(/^import .*/m, '').replace('http://127.0.0.1:7420', origin(daemon))
     const run = new (async () => {}).constructor('token', 'EventSource', `${body}; return { source, connections, awareness }`)

@@ -193,7 +193,7 @@ describe('webhooks', { concurrency: true }, () => {
   })
 
   test('the receiver of the manual prints what the manual says', async t => {
-    const page = readFileSync(new URL('../../../docs/webhooks.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../../docs/backend/webhooks.md', import.meta.url), 'utf8')
     const block = language => new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(page)[1]
     const dir = mkdtempSync(join(tmpdir(), 'webhook-receiver-'))
     defer(t, () => rmSync(dir, { recursive: true, maxRetries: 5 }))

@@ -1,5 +1,5 @@
 //! End-to-end encrypted and signed documents, which sync through daemons that cannot read or forge them. This crate is
-//! experimental, and has not been audited. `docs/vaults.md` says what it protects against.
+//! experimental, and has not been audited. `docs/apps/vaults.md` says what it protects against.
 //!
 //! ```
 //! use sync_daemon_vault::{Role, Vault, VaultConfig};

@@ -1,7 +1,8 @@
 //! `Arbitrary` for [`Delta`]: concurrent edits of the counters and of one text of a `Doc`.
 //!
 //! Only this crate may implement the trait, and it cannot call `Doc`. It therefore writes the body of the delta
-//! itself, as `docs/formats.md` specifies it. A property test in `crdt-testkit` checks that documents accept it.
+//! itself, as `docs/internals/formats.md` specifies it. A property test in `crdt-testkit` checks that documents accept
+//! it.
 
 use ::arbitrary::{Arbitrary, Result, Unstructured};
 

@@ -1,5 +1,5 @@
-//! Marks: the description of a type, cut into pieces that have the form of replica ids. `docs/formats.md` specifies
-//! them.
+//! Marks: the description of a type, cut into pieces that have the form of replica ids. `docs/internals/formats.md`
+//! specifies them.
 //!
 //! Releases that know no headers refuse any unknown bytes in a payload, and their snapshots keep nothing but the
 //! state. The state lists the events that it has seen, though, so an event without effect is both accepted and kept.

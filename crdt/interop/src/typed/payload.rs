@@ -1,5 +1,5 @@
 //! The header of a payload in the framed form, which tells the version of the type that wrote it.
-//! `docs/formats.md` specifies it.
+//! `docs/internals/formats.md` specifies it.
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::internal::crc32;

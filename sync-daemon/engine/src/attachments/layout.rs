@@ -1,4 +1,5 @@
-//! The names of the parts of an attachment, and the copies that a list of names makes up. `docs/formats.md` specifies them.
+//! The names of the parts of an attachment, and the copies that a list of names makes up. `docs/internals/formats.md`
+//! specifies them.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,5 +1,5 @@
-//! A dropped copy as a side record; `docs/store.md` has the format. The key describes the copy, so that listing and
-//! expiry read no content.
+//! A dropped copy as a side record; `docs/internals/store.md` has the format. The key describes the copy, so that
+//! listing and expiry read no content.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Compresses the messages of a link as one deflate stream in each direction. `docs/formats.md` has the bytes.
+//! Compresses the messages of a link as one deflate stream in each direction. `docs/internals/formats.md` has the
+//! bytes.
 //!
 //! Tokens and tickets travel in the handshake, so they are never part of a stream. A stream starts with the first
 //! message that is worth it and ends when the link is quiet, so that an idle link holds no memory on either side.

@@ -24,7 +24,7 @@ const MAX_DETAIL_CHARS: usize = 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
     status: StatusCode,
-    /// A stable name for programs. `docs/reference/backend.md` lists them all.
+    /// A stable name for programs. `docs/backend/errors.md` lists them all.
     code: &'static str,
     detail: String,
     /// The places in which a write with a base conflicts with the document.

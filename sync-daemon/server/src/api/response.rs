@@ -44,7 +44,7 @@ pub(crate) fn text(status: StatusCode, body: &str) -> Response {
     response
 }
 
-/// An error response with a stable `code` for programs, which `docs/reference/backend.md` must list.
+/// An error response with a stable `code` for programs, which `docs/backend/errors.md` must list.
 pub(crate) fn problem(status: StatusCode, code: &'static str, detail: impl Display) -> Response {
     Problem::new(status, code, detail).into()
 }

@@ -1,4 +1,4 @@
-//! How bases are kept in the store's side records; `docs/store.md` has the format.
+//! How bases are kept in the store's side records; `docs/internals/store.md` has the format.
 //!
 //! A record never changes, and its key says when it was written. So a sweep reads only keys, and cannot remove
 //! anything that a writer has just been promised.

@@ -1,5 +1,5 @@
 //! Retention: trims the history and the deleted content of documents once they are older than a period.
-//! `docs/retention.md` describes the behaviour.
+//! `docs/production/retention.md` describes the behaviour.
 //!
 //! | step | thread | module |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-// Runs the code of docs/python.md against real daemons and Tiptap. `.ci/adapters` installs the Python packages and calls this.
+// Runs the code of docs/backend/python.md against real daemons and Tiptap. `.ci/adapters` installs the Python packages and calls this.
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { readFileSync, symlinkSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { hocuspocus, saved, yWebsocket } from '../support/yjs.mjs'
 
 const pathOf = relative => fileURLToPath(new URL(relative, import.meta.url))
 const TOOLS = process.env.PYTHON_TOOLS ?? pathOf('../../../../target/python-tools/bin')
-const PAGE = readFileSync(pathOf('../../../../docs/python.md'), 'utf8')
+const PAGE = readFileSync(pathOf('../../../../docs/backend/python.md'), 'utf8')
 const BLOCKS = [...PAGE.matchAll(/^```(?:python|js)\n(.*?)^```$/gms)].map(([, code]) => code)
 const FILES = BLOCKS.map(code => [/^(?:#|\/\/) (\S+)\n/.exec(code)[1], code])
 const EXTENSIONS = `

@@ -1,4 +1,4 @@
-"""Calls the modules of docs/python.md for page.test.mjs. The argument names a scenario, and both sides send lines of JSON."""
+"""Calls the modules of docs/backend/python.md for page.test.mjs. The argument names a scenario, and both sides send lines of JSON."""
 
 import asyncio
 import json

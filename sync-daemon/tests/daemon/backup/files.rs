@@ -16,7 +16,7 @@ const FORMAT_1: &[u8] = include_bytes!("../../released/backup-format-1.bin");
 const MAGIC: &[u8] = b"\x89SDB\r\n\x1a\n";
 const END: u8 = 2;
 
-/// The type and payload of each record but the last. This and [`assemble`] follow `docs/formats.md`.
+/// The type and payload of each record but the last. This and [`assemble`] follow `docs/internals/formats.md`.
 pub(super) fn records(backup: &[u8]) -> Vec<(u8, Vec<u8>)> {
     let (mut rest, mut records) = (backup.strip_prefix(MAGIC).unwrap(), Vec::new());
     while rest[0] != END {

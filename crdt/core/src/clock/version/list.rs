@@ -60,7 +60,7 @@ pub(super) fn merged(list: &[Entry], other: &[Entry]) -> Vec<Entry> {
     all
 }
 
-/// The hash of an entry, as `docs/formats.md` specifies it. The fingerprint of a version is the sum of these.
+/// The hash of an entry, as `docs/internals/formats.md` specifies it. The fingerprint of a version is the sum of these.
 pub fn entry_hash((replica, seq): Entry) -> u128 {
     fn mix(mut x: u64) -> u64 {
         x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

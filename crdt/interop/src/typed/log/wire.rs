@@ -1,4 +1,4 @@
-//! The body of a delta of an [`OpaqueLog`](super::OpaqueLog); `docs/formats.md` specifies it.
+//! The body of a delta of an [`OpaqueLog`](super::OpaqueLog); `docs/internals/formats.md` specifies it.
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader};
 use crdt_core::{Delta, Dot, Hlc, ReplicaId, Span, VersionVector, delta};

@@ -1,4 +1,4 @@
-//! The encoding of [`Moves`], which `docs/formats.md` describes.
+//! The encoding of [`Moves`], which `docs/internals/formats.md` describes.
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
