@@ -167,6 +167,38 @@ test('edits survive that are made while the page is reloaded, left or closed', {
   }
 })
 
+// The edit waited for its document to be opened again, and ended with the page.
+test('an edit of a closed document survives that is made while the page is reloaded or left', { timeout }, async t => {
+  const profile = await newProfile(t, browser)
+  const expected = ['before closing']
+  for (const how of ['reloaded', 'left']) {
+    for (const listener of ['first', 'last']) {
+      const key = `${how}, as the ${listener} listener`
+      const tab = await newTab(profile)
+      await tab.evaluate(async ({ key, listener }) => {
+        const flush = () => closed.put(key, true)
+        if (listener === 'first') addEventListener('pagehide', flush)
+        const workspace = await crdt.openWorkspace({ prefix: 'notes/' })
+        const closed = await workspace.open('notes/a')
+        closed.put('before closing', true)
+        await closed.close()
+        if (listener === 'last') addEventListener('pagehide', flush)
+      }, { key, listener })
+      expected.push(key)
+      await endings[how](tab)
+
+      const next = await newTab(profile)
+      await next.evaluate(async () => {
+        const workspace = await crdt.openWorkspace({ prefix: 'notes/' })
+        globalThis.doc = await workspace.open('notes/a')
+      })
+      await expectIn(next, () => doc.keys(), expected.toSorted())
+      assert.equal(await next.evaluate(() => doc.status.error?.message ?? 'none'), 'none')
+      await next.close()
+    }
+  }
+})
+
 test('a page that returns from the back/forward cache finishes the writes that it had begun', { timeout }, async t => {
   const tab = await openTab(await newProfile(t, browser))
   const status = await tab.evaluate(async () => {

@@ -221,14 +221,13 @@ export class Coordinator {
 
   #handleLateEdit(): void {
     const saving = this.#saveLate?.()
+    if (saving !== undefined) this.#hub.data.copies.protectLateEdit(this.#copy, saving)
     if (saving !== undefined && saving === this.#lateSaving) return
     // The component that showed the status has usually gone with the document, so nobody would see the error there.
     if (saving === undefined && this.#lateFailure !== CLOSED) console.warn(`${this.#name}: ${CLOSED.message}`)
     this.#lateSaving = saving
     this.#lateFailure = saving === undefined ? CLOSED : undefined
-    if (saving === undefined) return
-    // A page that ended now would lose the edit, so the user is asked before leaving it.
-    this.#hub.data.whileStoring(saving).catch((error: unknown) => {
+    saving?.catch((error: unknown) => {
       if (saving !== this.#lateSaving) return
       this.#lateFailure = error instanceof SyncError ? error : CLOSED
       this.#updateSoon()

@@ -2,7 +2,7 @@ import { Listeners } from '../listeners.js'
 import { newReplicaId } from '../replica-id.js'
 import { hasEditsOf, type Catalogue, type Written } from '../storage/catalogue.js'
 import type { Partition } from '../storage/partition.js'
-import { forEach, unref, type Timer } from '../tasks.js'
+import { coalesce, forEach, unref, type Timer } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
 import { Copy, type CopyEvents, type Others } from './copy.js'
 import type { CopySummary } from './doc-state.js'
@@ -40,6 +40,11 @@ export class Copies implements Others {
   readonly #changes = new Listeners<{ copy: Copy; isLeaving: boolean }>()
   readonly #summaryChanges = new Listeners<string>()
   readonly #unreadable = new Map<string, StatusError>()
+  /** The closed copies that have been edited, each with the storing of its latest edit. */
+  readonly #editedLate = new Map<Copy, Promise<void>>()
+  readonly #saveLateEditsSoon = coalesce(this.#saveLateEdits.bind(this))
+  /** It is set from `saveBeforeExit` until the page proves to be still running. */
+  #exitTimer: Timer | undefined
   #refreshTimer: Timer | undefined
   #isEnded = false
 
@@ -64,6 +69,10 @@ export class Copies implements Others {
   /** The copies that may still write, including those that are being closed. */
   get writing(): Copy[] {
     return this.#uses.filter(([, use]) => !use.isAbandoned).map(([copy]) => copy)
+  }
+
+  get isExiting(): boolean {
+    return this.#exitTimer !== undefined
   }
 
   /** The stored documents that could not be loaded in the background. */
@@ -204,6 +213,27 @@ export class Copies implements Others {
     await this.catalogue.save()
   }
 
+  /** Starts to write before it returns. */
+  saveBeforeExit(): void {
+    this.#exitTimer ??= unref(setTimeout(() => (this.#exitTimer = undefined)))
+    for (const copy of this.writing) copy.saveBeforeExit()
+    this.#saveLateEdits()
+  }
+
+  /**
+   * An edit of a closed copy is stored by opening the document again, for which a page that ends has no time. Until `storing`
+   * has settled, the closed copy therefore writes the edit itself if the page may end.
+   */
+  protectLateEdit(closed: Copy, storing: Promise<void>): void {
+    const release = () => {
+      if (this.#editedLate.get(closed) === storing) this.#editedLate.delete(closed)
+    }
+    this.#editedLate.set(closed, storing)
+    storing.then(release, release)
+    // The app's own listeners for the end of the page may run after ours.
+    if (this.isExiting) this.#saveLateEditsSoon()
+  }
+
   /** Ends all work in the background. */
   end(): void {
     this.#isEnded = true
@@ -244,6 +274,10 @@ export class Copies implements Others {
       if (closing === undefined) found.push(copy)
     }
     return found
+  }
+
+  #saveLateEdits(): void {
+    for (const closed of this.#editedLate.keys()) closed.saveBeforeExit()
   }
 
   async #finishClosing(copy: Copy, { role, isAbandoned }: Use): Promise<void> {

@@ -7,13 +7,15 @@ import { hasUnsentReuse, type Note } from '../storage/note.js'
 import { isTolerable } from '../storage/partition.js'
 import { Persistence } from '../storage/persistence.js'
 import { FIRST_EPOCH } from '../storage/record.js'
-import { coalesce, unref, type Timer } from '../tasks.js'
+import { coalesce } from '../tasks.js'
 import type { Edits } from './messages.js'
 import { noSpans, type Replica, type Spans, type Successor } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
 
 /** The other copies of a document, in this tab and in others. */
 export interface Others extends Place {
+  /** Whether the page may be about to end. */
+  readonly isExiting: boolean
   /** Whether any tab has the document open, or holds edits of it. Otherwise the copies learn of each other through the store. */
   isShared(name: string): boolean
   share(edits: Edits, from: Copy): void
@@ -39,8 +41,6 @@ export class Copy {
   readonly #events: CopyEvents
   readonly #shareSoon = coalesce(this.share.bind(this))
   readonly #saveBeforeExitSoon = coalesce(this.saveBeforeExit.bind(this))
-  /** It is set from `saveBeforeExit` until the page proves to be still running. */
-  #exitTimer: Timer | undefined
   /** What has been sent to the other copies, or came from them. */
   #shared: { epoch: string; version: Spans; note: Note } | undefined
   #hasAskedForMissed = false
@@ -63,7 +63,7 @@ export class Copy {
         this.#persistence.dismissLoss()
         this.save()
         // The app's own listeners for the end of the page may run after ours.
-        if (this.#exitTimer !== undefined && !this.#isClosed) this.#saveBeforeExitSoon()
+        if (others.isExiting && !this.#isClosed) this.#saveBeforeExitSoon()
       },
       onImport: () => {
         if (this.#isClosed) return
@@ -272,7 +272,6 @@ export class Copy {
   /** Starts to write before it returns. */
   saveBeforeExit(): void {
     if (!this.isLoaded) return
-    this.#exitTimer ??= unref(setTimeout(() => (this.#exitTimer = undefined)))
     this.share()
     this.#persistence.saveBeforeExit()
   }

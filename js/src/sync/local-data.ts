@@ -109,7 +109,7 @@ export class LocalData {
     return idOf(name, generationOf(this.catalogue.entries.get(name)))
   }
 
-  /** Counts a file or an edit as at risk until the promise of storing it has settled. */
+  /** Counts a file as at risk until the promise of storing it has settled. */
   whileStoring<Result>(storing: Promise<Result>): Promise<Result> {
     this.#unstoredCount++
     return storing.finally(() => this.#unstoredCount--)
@@ -172,7 +172,7 @@ export class LocalData {
 
   /** Starts to write before it returns. */
   saveBeforeExit(): void {
-    for (const copy of this.copies.writing) copy.saveBeforeExit()
+    this.copies.saveBeforeExit()
     this.#exits.emit(undefined)
     void this.save(true)
     this.tabs.flush()

@@ -168,7 +168,7 @@ export class Bridge {
     membership.saveBeforeExit()
     plain.saveBeforeExit()
     for (const { pair } of this.#slots.values()) pair.sealNow()
-    for (const copy of sealed.copies.writing) copy.saveBeforeExit()
+    sealed.copies.saveBeforeExit()
   }
 
   #reviewKeys(): void {
