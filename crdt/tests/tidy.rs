@@ -56,11 +56,25 @@ fn examples_are_declared() {
         let name = example.unwrap().file_name().into_string().unwrap();
         let is_rust = |path: std::path::PathBuf| path.extension().is_some_and(|extension| extension == "rs");
         let path = top().join("examples").join(&name);
+        if name == "README.md" {
+            continue;
+        }
         if path.is_dir() && !std::fs::read_dir(path).unwrap().any(|file| is_rust(file.unwrap().path())) {
             continue; // an example in another language
         }
         let declared = manifests.iter().any(|manifest| manifest.contains(&format!("../examples/{name}")));
         assert!(declared, "{name} is declared by no crate");
+    }
+}
+
+#[test]
+fn examples_are_in_their_index() {
+    let index = std::fs::read_to_string(top().join("examples/README.md")).unwrap();
+    for example in std::fs::read_dir(top().join("examples")).unwrap() {
+        let name = example.unwrap().file_name().into_string().unwrap();
+        if name != "README.md" {
+            assert!(index.contains(&format!("]({name}")), "examples/README.md does not link to {name}");
+        }
     }
 }
 
