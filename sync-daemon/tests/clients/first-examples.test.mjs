@@ -6,7 +6,7 @@ import { patternOf, promisedLines, Shell, skipWithout, withFreePorts } from './s
 import { until } from './support/wait.mjs'
 
 const PAGES = [
-  'daemons/pairing', 'daemons/peers',
+  'daemons/pairing', 'daemons/peers', 'daemons/sites',
   'production/access', 'production/http', 'production/identity', 'production/quotas', 'production/retention', 'production/security',
 ]
 const DEFAULT_ADDRESSES = 'export SYNC_LISTEN=127.0.0.1:7420 SYNC_TO=127.0.0.1:7420'
