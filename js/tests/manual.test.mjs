@@ -7,11 +7,16 @@ import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { transform } from 'esbuild'
 import { launch, newProfile, servePage } from './support/browser.mjs'
-import { defer } from './support/index.mjs'
+import { eventually } from './support/devices.mjs'
+import { Daemon, defer } from './support/index.mjs'
 import { sampleOf } from './support/manual.mjs'
 
-const page = readFileSync(new URL('../../docs/apps/javascript/first-app.md', import.meta.url), 'utf8')
-const [, ...examples] = Array.from(page.matchAll(/^```[jt]s\r?\n(.*?)^```/gms), ([, code]) => code)
+function examplesOf(name) {
+  const page = readFileSync(new URL(`../../docs/apps/javascript/${name}`, import.meta.url), 'utf8')
+  return Array.from(page.matchAll(/^```[jt]s\r?\n(.*?)^```/gms), ([, code]) => code)
+}
+
+const examples = examplesOf('documents.md')
 const needsBrowser = code => code.includes('indexedDB')
 const importing = (location, code) => code.replace("'@sync-daemon/crdt'", JSON.stringify(location))
 
@@ -20,6 +25,46 @@ async function run(example) {
   const { code } = await transform(importing(import.meta.resolve('@sync-daemon/crdt'), example), { loader: 'ts' })
   return import(`data:text/javascript,${encodeURIComponent(code)}`)
 }
+
+/** Serves an example in an empty page, and starts a browser. */
+async function serve(t, example) {
+  const directory = mkdtempSync(join(tmpdir(), 'manual-'))
+  defer(t, () => rmSync(directory, { recursive: true }))
+  const entry = join(directory, 'page.ts')
+  writeFileSync(entry, importing(fileURLToPath(new URL('../dist/index.js', import.meta.url)), example))
+  const [server, browser] = await Promise.all([servePage(pathToFileURL(entry)), launch()])
+  defer(t, () => Promise.all([server.close(), browser.close()]))
+  return { server, browser }
+}
+
+test('two users share the board of the first app, and each undoes only their own clicks', async t => {
+  const [, board, ...others] = examplesOf('first-app.md')
+  assert.deepEqual(others, [])
+  const daemon = await Daemon.start(t, '--origin', 'http://127.0.0.1:*')
+  const { server, browser } = await serve(t, board.replace('ws://127.0.0.1:7420', daemon.url))
+  async function visit() {
+    const page = await (await newProfile(t, browser)).newPage()
+    await page.goto(server.origin)
+    return page
+  }
+  const [ada, bob] = [await visit(), await visit()]
+  const click = (page, name) => page.getByRole('button', { name }).click()
+  async function expectColumns(...columns) {
+    for (const page of [ada, bob]) await eventually(() => page.locator('p').allTextContents(), columns)
+  }
+
+  await ada.locator('input').fill('Pack')
+  await click(ada, 'Add')
+  await click(ada, 'Pack')
+  await expectColumns('todo: ', 'done: Pack')
+  await bob.locator('input').fill('Cook')
+  await click(bob, 'Add')
+  await expectColumns('todo: Cook', 'done: Pack')
+  await click(bob, 'Undo')
+  await expectColumns('todo: ', 'done: Pack')
+  await click(ada, 'Undo')
+  await expectColumns('todo: Pack', 'done: ')
+})
 
 test('the examples for Node run', async t => {
   t.mock.method(console, 'log', () => {})
@@ -36,13 +81,7 @@ test('the examples of moves leave the card in the other list', async () => {
 })
 
 test('two tabs that race and reload spend the rights of a stored counter exactly once', async t => {
-  const directory = mkdtempSync(join(tmpdir(), 'manual-'))
-  defer(t, () => rmSync(directory, { recursive: true }))
-  const entry = join(directory, 'page.js')
-  const example = importing(fileURLToPath(new URL('../dist/index.js', import.meta.url)), examples.find(needsBrowser))
-  writeFileSync(entry, `${example}\nglobalThis.update = update\n`)
-  const [server, browser] = await Promise.all([servePage(pathToFileURL(entry)), launch()])
-  defer(t, () => Promise.all([server.close(), browser.close()]))
+  const { server, browser } = await serve(t, `${examples.find(needsBrowser)}\nglobalThis.update = update\n`)
   const profile = await newProfile(t, browser)
   const load = async tab => {
     await tab.goto(server.origin)
