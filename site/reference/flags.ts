@@ -5,8 +5,10 @@ import { run } from './daemon.js'
 
 /** The lines of a list in the help, each as its term and its description. */
 function entries(body: string): [string, string][] {
-  const joined = body.replace(/\n {8,}/g, '  ')
-  return joined.split('\n').map((line) => {
+  // If a command explains the values of a flag, its help lists them below the flag, and has blank lines between all entries.
+  const withValues = body.replace(/\n\s+Possible values:/g, '').replace(/\n {8,}- ([\w-]+): +/g, '. `$1`: ')
+  const joined = withValues.replace(/\n+ {8,}/g, '  ')
+  return joined.split(/\n+/).map((line) => {
     const [term = '', ...description] = line.trim().split(/ {2,}/)
     return [term, description.join(' ')]
   })

@@ -82,7 +82,7 @@ await test('the search finds a page', async (t) => {
 })
 
 for (const [name, file] of [
-  ['stopCapturing', 'apps/javascript/first-app.html'],
+  ['stopCapturing', 'apps/javascript/documents.html'],
   ['presence.subscribe', 'apps/javascript/sync.html'],
   ['sync_daemon_authors_held_back', 'reference/metrics.html'],
 ] as const) {
