@@ -17,7 +17,7 @@ function entries(body: string): [string, string][] {
 function flagRow([term, description]: [string, string]): string[] {
   const notes = new Map<string, string>()
   const meaning = description.replace(
-    / \[(env|default|possible values): (.*?)=?\](?= \[|$)/g,
+    / \[(env|default|possible values): (.*?)=?\](?= \[|\. `|$)/g,
     (_, key: string, value: string) => {
       notes.set(key, value)
       return ''
