@@ -56,9 +56,13 @@ need_fleet_servers() {
     export SYNC_REQUIRE_FLEET=1
 }
 
+need_chromium() {
+    [ -n "${CHROMIUM:-}" ] || need chromium
+}
+
 # Installs the browsers of the npm package's tests, unless their variables name other programs.
 need_browsers() {
-    [ -n "${CHROMIUM:-}" ] || need chromium
+    need_chromium
     [ -n "${FIREFOX:-}" ] || command -v firefox >/dev/null || need firefox-esr
     [ -n "${WEBKIT_DRIVER:-}" ] || need WebKitWebDriver webkit2gtk-driver
     [ -n "${XVFB:-}" ] || need Xvfb xvfb
@@ -118,7 +122,7 @@ need_static_tools() {
 # Installs all that the tests of .ci/run need.
 need_test_tools() {
     need_static_tools
-    need_browsers
+    need_chromium
     need strace
     need nft nftables
     need ip iproute2
