@@ -1,4 +1,4 @@
-# An image of sync-daemon. This file has never been built, because no Docker engine was available when it was written.
+# An image of sync-daemon. docs/production/hosting.md says what is not tested.
 #
 # Build it from the root of the repository:
 #   docker build -f dist/Dockerfile -t sync-daemon .

@@ -1,5 +1,5 @@
-# A fleet: three daemons on PostgreSQL and Valkey, behind nginx. `docker-compose config` accepts this file, but the
-# containers have not been run. README.md says how to use it, and what was checked.
+# A fleet: three daemons on PostgreSQL and Valkey, behind nginx. README.md says how to use it, and
+# docs/production/hosting.md what is not tested.
 name: sync-fleet
 
 x-daemon: &daemon

@@ -93,7 +93,7 @@
 //! | Feature | Provides |
 //! |---|---|
 //! | `std` | encodings of `HashMap` and `HashSet`. `doc` includes them |
-//! | `doc` | [`Doc`]: documents with text, lists, undo, history and snapshots. Every feature below except `derive` enables it |
+//! | `doc` | [`Doc`]: documents with text, lists, undo, history and snapshots. Every feature below except `derive` and `kit` enables it |
 //! | `sync` | modules `sync`, the protocol without I/O, and `typed`; the `sync-daemon` crate adds networking and storage |
 //! | `automerge` | `AutomergeDoc` |
 //! | `yjs` | `YjsDoc` |

@@ -1,4 +1,4 @@
-# A fleet of three daemons. docs/production/hosting.md says how to use it, and what was checked.
+# A fleet of three daemons. docs/production/hosting.md says how to use it, and what is not tested.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

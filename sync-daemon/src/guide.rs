@@ -24,7 +24,9 @@
 //!
 //! | feature | default | enables |
 //! |---|---|---|
-//! | `cli` | yes | the `sync-daemon` program; implies `fleet` and `gateways` |
+//! | `cli` | yes | the whole `sync-daemon` program; implies `small-cli`, `transfer`, `fleet` and `gateways` |
+//! | `small-cli` | yes | the program without the fleet, the gateways, `import` and `export` |
+//! | `transfer` | yes | the program's commands `import` and `export`; implies `small-cli` and `gateways` |
 //! | `fault-tests` | yes | the program's commands `soak` and `chaos`; implies `cli` |
 //! | `fleet` | yes | the PostgreSQL store and the Redis bus |
 //! | `gateways` | yes | Yjs and Automerge documents, and the endpoints for their clients |

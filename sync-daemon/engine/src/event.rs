@@ -62,7 +62,7 @@ pub enum Event {
         doc: DocId,
     },
     /// A delta from a peer was rejected, and the document is unchanged. Other documents are not affected. If
-    /// the cause is that this peer was offline for too long, `Peer::rescue` recovers
+    /// the cause is that this peer was offline for too long, `Peer::rebase` recovers
     /// its edits. Reported once for each link and document.
     ///
     /// It is also reported when a daemon does not accept this peer's edits, because of a quota, their authors or

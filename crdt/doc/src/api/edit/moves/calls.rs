@@ -120,7 +120,8 @@ impl MapMut<'_> {
     /// | deletes it, or a container around it | it is deleted |
     /// | deletes the destination, or replaces that key later | it stays where it was |
     ///
-    /// [`Doc::conflicts`] lists each move that does not take effect.
+    /// [`Doc::conflicts`] lists each move that does not take effect. In a document with a declared shape, deleted
+    /// records go to the trash, and the rows about deletions differ; `docs/apps/moves.md` has those rules.
     ///
     /// # Errors
     /// See [`MoveError`].
