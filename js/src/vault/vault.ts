@@ -113,7 +113,10 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     return this.#status.subscribe(listener)
   }
 
-  /** All members with their devices, also removed and invited ones. It stays the same array until something in it changes. */
+  /**
+   * All members with their devices, also removed and invited ones, but without expired invitations and devices that have logged out.
+   * It stays the same array until something in it changes.
+   */
   members(): readonly Member[] {
     return this.#parts.membership.list()
   }

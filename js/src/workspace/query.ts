@@ -23,7 +23,7 @@ export interface QueryResult<Row> {
   readonly total: number
   /** It is false until the first sync has finished and all documents have rows, so that "none" differs from "not yet". */
   readonly isComplete: boolean
-  /** The documents for which the `row` function, or a function of this query, has thrown. */
+  /** The documents that cannot or may not be read, and those for which `row` or a function of this query has thrown. */
   readonly errors: readonly { readonly name: string; readonly message: string }[]
 }
 
