@@ -103,7 +103,7 @@ need_rust_linters() {
     done
 }
 
-# Installs what .ci/static needs. .ci/run does that first, so that no toolchain changes while its tests are running.
+# Installs what .ci/static needs. .ci/run does that before its tests, so that no toolchain changes while they are running.
 need_static_tools() {
     need_rust_linters
     need_targets wasm32-unknown-unknown
@@ -185,6 +185,23 @@ start_daemon() {
         kill -0 $pid 2>/dev/null || fail "the daemon did not start: $(cat daemon.log)"
         sleep 0.1
     done
+}
+
+# Each of these files takes a minute or more. `npm test` runs them, but .ci/run leaves them to `.ci/full slow`.
+slow_node_tests=(
+    js/tests/{example,tiptap-random,vault-browser,vault-first-year,writers-random}.test.mjs
+    sync-daemon/tests/clients/{fleet-database,fleet-history}.test.mjs
+)
+
+# node_tests SPEED PACKAGE FOLDER: runs the `quick` or the `slow` test files in a folder of a package.
+node_tests() {
+    local file speed files=()
+    for file in "$3"/*.test.mjs; do
+        speed=quick
+        [[ " ${slow_node_tests[*]} " != *" $file "* ]] || speed=slow
+        [ $speed != "$1" ] || files+=("$PWD/$file")
+    done
+    (cd "$2" && node --test --test-concurrency=2 --test-force-exit --test-reporter=spec "${files[@]}")
 }
 
 kit() {
