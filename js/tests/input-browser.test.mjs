@@ -66,6 +66,30 @@ test('the caret and the selection stay with their characters', async t => {
   await expect(page, 'ze|twos? three!')
 })
 
+// The caret jumped to the start, because the element had been empty in between.
+test('the caret returns to its place when a deleted record is restored', async t => {
+  const page = await start(t)
+  await page.evaluate(() => {
+    doc.reconcile({ cards: [{ id: 1, notes: 'hello there' }] }, { declared: true, text: ['/cards/*/notes'] })
+    bind(doc.list('cards').map(0).text('notes'))
+  })
+  await select(page, 5)
+  await page.evaluate(() => {
+    globalThis.other = doc.fork()
+    globalThis.otherUndo = new globalThis.UndoManager(globalThis.other)
+    globalThis.other.list('cards').delete(0)
+    doc.merge(globalThis.other)
+  })
+  await expect(page, '|')
+  await page.evaluate(() => {
+    globalThis.otherUndo.undo()
+    doc.merge(globalThis.other)
+  })
+  await expect(page, 'hello| there')
+  await page.keyboard.type('!')
+  await expect(page, 'hello!| there')
+})
+
 test('among equal characters, the edit is where the caret was', async t => {
   const page = await start(t, 'aaaa')
   await page.evaluate(() => {

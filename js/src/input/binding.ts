@@ -29,6 +29,8 @@ export class InputBinding {
   #composition: 'none' | 'started' | 'written' = 'none'
   #state: 'bound' | 'closed' | 'destroyed' = 'bound'
   #hasSetReadOnly = false
+  /** What the element showed before others emptied it, for example by deleting its record. They may undo that. */
+  #beforeEmpty: { value: string; start: number; end: number } | undefined
 
   /** @internal */
   constructor(element: Field, text: TextHandle, onError: (error: unknown) => void) {
@@ -201,17 +203,24 @@ export class InputBinding {
     const old = this.#alignment
     const next = new Alignment(old.content, this.#lineBreak)
     this.#alignment = next
+    const restored = this.#beforeEmpty?.value === next.value ? this.#beforeEmpty : undefined
+    if (next.value !== '') this.#beforeEmpty = undefined
     if (next.value === element.value) return
 
     // What others insert at the edge of a selection stays outside it, and what they insert at a caret comes after that.
     const { selectionStart, selectionEnd, selectionDirection, scrollTop, scrollLeft } = element
     const end = caret ?? old.indexAfterPrevious(selectionEnd ?? 0)
     const start = caret ?? Math.min(end, old.indexOfNext(selectionStart ?? 0))
+    if (next.value === '')
+      this.#beforeEmpty ??= { value: element.value, start: selectionStart ?? 0, end: selectionEnd ?? 0 }
     const { from, to, insert } = spliceBetween(element.value, next.value)
     element.setRangeText(insert, from, to)
     // React watches this property, and would not call `onChange` for a keystroke that restores the last value that it saw.
     element.value = next.value
-    element.setSelectionRange(next.positionOf(start), next.positionOf(end), selectionDirection ?? undefined)
+    const direction = selectionDirection ?? undefined
+    if (restored === undefined || caret !== undefined)
+      element.setSelectionRange(next.positionOf(start), next.positionOf(end), direction)
+    else element.setSelectionRange(restored.start, restored.end, direction)
     element.scrollTop = scrollTop
     element.scrollLeft = scrollLeft
     if (caret === undefined) this.#keepScrollAfterFrame(scrollTop)

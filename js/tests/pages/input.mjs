@@ -1,5 +1,5 @@
 // The page of input.test.mjs.
-import { Doc, init, open } from '@sync-daemon/crdt'
+import { Doc, init, open, UndoManager } from '@sync-daemon/crdt'
 import { bindInput } from '@sync-daemon/crdt/input'
 import { useInput } from '@sync-daemon/crdt/react'
 import { createElement, StrictMode } from 'react'
@@ -17,6 +17,7 @@ function Form({ text }) {
 
 Object.assign(globalThis, {
   Doc,
+  UndoManager,
   bindInput,
   openDoc: open,
   errors: [],
