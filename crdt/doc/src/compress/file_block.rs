@@ -308,7 +308,8 @@ impl BlockWriter {
         self.nested.len()
     }
 
-    /// Records that the block holds the effects of these events. The body must name their replica.
+    /// Records that the block holds the effects of these events. They are listed only if the body names their replica,
+    /// which it may not do for a text that has lost its damaged history.
     #[inline]
     pub(crate) fn note(&mut self, events: Span) {
         self.events.push(events);
@@ -339,9 +340,9 @@ impl BlockWriter {
 }
 
 fn encode_events(mut events: Vec<Span>, table: &[ReplicaId]) -> Vec<u8> {
-    // Comparing replicas is slow, and most blocks have one.
     events.lean_sort_unstable_by_key(|span| span.after);
-    if table.len() > 1 {
+    // Ordering replicas is slow, and most blocks have one.
+    if events.windows(2).any(|pair| pair[0].replica != pair[1].replica) {
         events.lean_sort_by_key(|span| span.replica);
     }
     events.dedup_by(|next, last| {
@@ -398,6 +399,21 @@ mod tests {
         let span = |replica, after, to| Span { replica, after, to };
         let events = [span(b, 4, 5), span(a, 2, 3), span(b, 2, 3), span(a, 0, 2), span(b, 6, 7)];
         assert_eq!(listed(&events, 9, true), [span(b, 2, 3), span(b, 4, 5), span(b, 6, 7), span(a, 0, 3)]);
+    }
+
+    #[test]
+    fn a_block_lists_no_events_of_a_replica_that_it_does_not_name() {
+        let [named, other] = [1, 2].map(ReplicaId::from_u128);
+        let span = |replica, after, to| Span { replica, after, to };
+        let mut out = BlockWriter::new();
+        out.body.replica(named);
+        out.body.raw(&[0; 9]);
+        for events in [span(named, 0, 4), span(other, 1, 2), span(named, 5, 6), span(named, 7, 8)] {
+            out.note(events);
+        }
+        let mut found = Vec::new();
+        out.finish().for_each_span(true, None, &mut |span| found.push(span));
+        assert_eq!(found, [span(named, 0, 4), span(named, 5, 6), span(named, 7, 8)]);
     }
 
     #[test]
