@@ -177,8 +177,8 @@ pub struct Change {
     pub authors: Vec<ReplicaId>,
     /// What changed, in order.
     pub patches: Vec<Patch>,
-    /// The maps, lists and texts that have [moved](crate::MapMut::move_value) to another list or key. The patches remove
-    /// each of them at its old place, and insert it at its new one.
+    /// The maps, lists and texts that have [moved](crate::MapMut::move_value) to another list or key, in no particular
+    /// order. The patches remove each of them at its old place, and insert it at its new one.
     pub moves: Vec<Move>,
     /// The conflicts that this change created. Finding them takes time proportional to the change. The
     /// first merge after subscribing also scans the removal log, and the first concurrent edit of one value

@@ -56,7 +56,13 @@ impl Replica {
     }
 
     fn take_changes(&self) -> Vec<Change> {
-        self.changes.iter().flat_map(|(_, changes)| changes.try_iter()).collect()
+        let mut taken: Vec<Change> =
+            self.changes.iter().flat_map(|(_, changes)| changes.try_iter()).collect();
+        // A change lists its moves in no particular order.
+        for change in &mut taken {
+            change.moves.sort_by(|a, b| a.to.cmp(&b.to));
+        }
+        taken
     }
 }
 
