@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use crdt::doc::{Cursor, Expand, Tx, UndoManager, UndoOptions, Value};
 use crdt::text::Side;
+use crdt::tree::Position;
 use crdt::{Doc, ReplicaId, Replicated};
 use serde_json::json;
 
@@ -208,6 +209,26 @@ fn cursors_inside_a_restored_element_or_key_return_where_it_was_restored() {
         assert_eq!(positions(&me.doc, &cursors), before);
         me.sync(&mut you);
         assert_eq!(positions(&you.doc, &cursors), before);
+    }
+}
+
+#[test]
+fn a_cursor_in_an_empty_text_element_returns_with_its_tree() {
+    let removals: [fn(&mut Tx<'_>); 2] = [|tx| tx.remove("tree"), |tx| tx.delete("tree")];
+    for remove in removals {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        doc.transact(0, |tx| {
+            let mut tree = tx.tree("tree");
+            let node = tree.create(None, Position::At(0));
+            tree.data(node).unwrap().list("list").push_text();
+        });
+        let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+        let pointer = "/tree/0/data/list/0";
+        let cursor = doc.cursor(pointer, 0, Side::Before).unwrap();
+        doc.transact(1_000, remove);
+        assert_eq!(doc.position(&cursor), None);
+        assert!(undo.undo(&mut doc, 2_000));
+        assert_eq!(doc.position(&cursor), Some((pointer.to_owned(), 0)));
     }
 }
 

@@ -96,11 +96,14 @@ impl Cursor {
 
     /// Like [`locate`](Self::locate), through the ids that an undo manager has given to what it restored.
     pub(crate) fn locate_restored(&self, state: &State, ids: &IdMap) -> Option<(String, usize)> {
-        let order = state.texts().get(&self.path)?;
         let path = state.current_path(&ids.path(&self.path));
         let is_list = self.is_in_list();
         let at = |anchor| text::Cursor::new(anchor, self.at.side());
         let locate = |anchor| Cursor { path: path.clone(), at: at(anchor) }.locate(state);
+        let Some(order) = state.texts().get(&self.path) else {
+            // Nothing has been written to it, so an anchor would be a character that has not arrived yet.
+            return if self.at.anchor().is_none() { locate(None) } else { None };
+        };
         let Some(new) = state.texts().get(&path) else {
             // It was restored while it was empty.
             return Some((state.pointer(&path)?, 0));
