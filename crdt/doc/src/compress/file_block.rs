@@ -308,8 +308,8 @@ impl BlockWriter {
         self.nested.len()
     }
 
-    /// Records that the block holds the effects of these events. They are listed only if the body names their replica,
-    /// which it may not do for a text that has lost its damaged history.
+    /// Records that the block holds the effects of these events. The block lists them only if its body names their
+    /// replica. A text with a damaged history is saved without that history, so its replicas can be missing.
     #[inline]
     pub(crate) fn note(&mut self, events: Span) {
         self.events.push(events);

@@ -101,7 +101,7 @@ impl Cursor {
         let at = |anchor| text::Cursor::new(anchor, self.at.side());
         let locate = |anchor| Cursor { path: path.clone(), at: at(anchor) }.locate(state);
         let Some(order) = state.texts().get(&self.path) else {
-            // Nothing has been written to it, so an anchor would be a character that has not arrived yet.
+            // The text has no characters here, so an anchor would be a character that has not arrived yet.
             return if self.at.anchor().is_none() { locate(None) } else { None };
         };
         let Some(new) = state.texts().get(&path) else {
