@@ -58,9 +58,11 @@ impl Replica {
     fn take_changes(&self) -> Vec<Change> {
         let mut taken: Vec<Change> =
             self.changes.iter().flat_map(|(_, changes)| changes.try_iter()).collect();
-        // A change lists its moves in no particular order.
+        // A change lists its moves in no particular order, and likewise the conflicts of deleted records at the root.
         for change in &mut taken {
             change.moves.sort_by(|a, b| a.to.cmp(&b.to));
+            let at_root = change.conflicts.partition_point(|conflict| conflict.path.is_empty());
+            change.conflicts[..at_root].sort_by_cached_key(|conflict| format!("{conflict:?}"));
         }
         taken
     }
