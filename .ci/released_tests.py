@@ -160,7 +160,7 @@ def listed_failures(release: str) -> set[tuple[str, str]]:
 
 def run_all(suites: list[Suite], listed: set[tuple[str, str]], logs: Path) -> bool:
     """Returns whether only listed tests have failed."""
-    logs.mkdir(exist_ok=True)
+    logs.mkdir(parents=True, exist_ok=True)
     paths = [logs / (suite.name.replace("/", "-") + ".log") for suite in suites]
     total_passed = 0
     excused = 0
