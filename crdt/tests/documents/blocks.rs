@@ -407,6 +407,56 @@ fn an_undo_returns_a_block_to_a_table_that_a_merge_has_divided() {
     write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
 }
 
+#[test]
+fn a_container_that_leaves_a_list_stays_out_of_it_when_its_blocks_are_replaced() {
+    let bold =
+        |text: &str| node("paragraph", [json!({"type": "text", "text": text, "marks": [{"type": "bold"}]})]);
+    let quote = |blocks: Vec<Json>| with_attrs(node("quote", blocks), json!({"level": 0}));
+    let item = |block: Json| node("item", [block]);
+    let documents = [
+        vec![quote(vec![p(""), p("c")]), one_row([vec![one_row([vec![p("a")], vec![bold("ab.")]])]])],
+        vec![node("list", [item(p("")), item(bold("x\ny."))])],
+        vec![list(&[""]), node("list", [item(quote(vec![p("a"), p("")]))]), p("")],
+        vec![quote(vec![p(""), p("a")])],
+        vec![quote(vec![p("x\ny")])],
+    ];
+    write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
+}
+
+/// One user gives a quote the level `new`, while another adds a block to it and gives it the level `concurrent` a little
+/// earlier. The first user then deletes the block that both have seen.
+fn delete_the_block_with_a_changed_attribute([old, new, concurrent]: &[String; 3], blocks: &[&str]) {
+    let page = |level: &str, texts: &[&str]| {
+        let quote = node("quote", texts.iter().map(|text| p(text)));
+        node("doc", [with_attrs(quote, json!({"level": level}))])
+    };
+    let mut a = replica(1);
+    set(&mut a, &page(old, &["seen"]));
+    let mut b = a.fork(ReplicaId::from_u128(2));
+    set(&mut b, &page(old, blocks));
+    set(&mut b, &page(concurrent, blocks));
+    a.transact(2_000, |tx| tx.text("body").set_blocks(&page(new, &["seen"]))).unwrap();
+    assert_eq!(exchange(&mut a, &mut b), page(new, blocks));
+
+    let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+    set(&mut a, &page(new, &["added"]));
+    assert_eq!(exchange(&mut a, &mut b), page(new, &["added"]));
+    undo.undo(&mut a, 5_000);
+    assert_eq!(a.blocks("body"), Some(page(new, blocks)));
+}
+
+#[test]
+fn a_container_keeps_its_changed_attribute_when_only_concurrent_blocks_are_left() {
+    for levels in [["old", "new", "old"], ["old", "new", "earlier"]] {
+        // Long attributes are stored in another way.
+        for repeats in [1, 1_000] {
+            let levels = levels.map(|level| level.repeat(repeats));
+            delete_the_block_with_a_changed_attribute(&levels, &["seen", "added"]);
+            delete_the_block_with_a_changed_attribute(&levels, &["added", "seen"]);
+        }
+    }
+}
+
 /// The rows that an editor has, which reads only the changed range of the text again.
 struct Follower {
     outline: Outline,

@@ -8,6 +8,7 @@
 //! | `guesses` | matches the other blocks by their content |
 //! | `grid`, `identity` | finds the rows, columns, blocks and containers that stay |
 //! | `ancestors` | lists the stored and the wanted ancestors of a node |
+//! | `holders` | the pieces that have the marks for changed fields |
 //! | `fields` | writes the changed fields, and the descriptions on markers |
 //! | `sequence` | finds what must move |
 //! | `remains` | marks the text of deleted and joined blocks |
@@ -23,6 +24,7 @@ mod editor;
 mod fields;
 mod grid;
 mod guesses;
+mod holders;
 mod identity;
 mod marks;
 mod remains;

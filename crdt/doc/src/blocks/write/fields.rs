@@ -6,10 +6,11 @@
 use std::sync::Arc;
 
 use crdt_core::internal::sort::LeanSort;
-use crdt_core::internal::sorted::{SortedMap, SortedSet};
+use crdt_core::internal::sorted::SortedSet;
 use serde_json::Value as Json;
 
 use super::ancestors::{hidden_parents, named_parents, wanted_parents};
+use super::holders::Holders;
 use super::scope::Scope;
 use super::wanted::{Plan, Wanted};
 use crate::api::edit::{Priority, TextMut};
@@ -20,6 +21,7 @@ use crate::blocks::format::{AT, BLOCK, ID, JOINS, PARENTS, field_key, split_time
 use crate::blocks::node::attr_field;
 use crate::blocks::pieces::{Kind, Piece};
 use crate::blocks::tree::{ROOT, Tree};
+use crate::text::Cursor;
 
 /// A field that gets another value. An empty string removes it.
 struct Change {
@@ -31,15 +33,10 @@ struct Change {
 }
 
 /// Gives the wanted nodes all their fields, and writes those that differ from the stored ones. Returns for each node
-/// whether it has such a field.
+/// whether a field of it has been written.
 pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Wanted) -> Vec<bool> {
+    let mut writer = FieldWriter { text, scope, holders: Holders::new(scope, wanted) };
     let tree = &mut wanted.tree;
-    let mut writer = FieldWriter { text, scope, holders: SortedMap::new() };
-    for (index, piece) in scope.pieces().iter().enumerate().filter(|(_, piece)| piece.head.holds_fields) {
-        for (id, field, _) in piece.head.fields() {
-            writer.holders.entry((id, field)).or_default().push(index);
-        }
-    }
     let mut has_changed = vec![false; tree.numbers().end];
     // Whether the descriptions in a node may be out of date.
     let mut is_touched = has_changed.clone();
@@ -66,12 +63,18 @@ pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Want
             is_touched[node] |= is_structural || own.len() <= MAX_FOLLOWING_ROWS;
             for change in &changes {
                 let id = tree[node].node.id();
-                let hosts = [&own, writer.holders_of(id, &change.field)].concat();
+                let hosts = [&own, writer.holders.of(id, &change.field)].concat();
                 write_change(writer.text, scope, id, change, hosts);
             }
         }
+        let mut written: Vec<String> = changes.into_iter().map(|change| change.field).collect();
+        if is_stored {
+            let copied = writer.keep_fields(tree, node, &written);
+            has_changed[node] |= !copied.is_empty();
+            written.extend(copied);
+        }
         if !wanted.is_initial {
-            writer.hold_long_attrs(tree, node, is_stored, &changes);
+            writer.hold_long_attrs(tree, node, is_stored, &written);
         }
     }
     has_changed
@@ -80,15 +83,10 @@ pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Want
 struct FieldWriter<'a, 'text> {
     text: &'a mut TextMut<'text>,
     scope: &'a Scope<'a>,
-    /// The pieces that have a mark for each field of each container.
-    holders: SortedMap<(&'a str, &'a str), Vec<usize>>,
+    holders: Holders<'a>,
 }
 
 impl FieldWriter<'_, '_> {
-    fn holders_of<'k>(&'k self, id: &'k str, field: &'k str) -> &'k [usize] {
-        self.holders.get(&(id, field)).map_or(&[], Vec::as_slice)
-    }
-
     /// The pieces of the stored lines that stay in a container.
     fn kept_pieces(&self, tree: &Tree<Plan>, container: usize) -> Vec<usize> {
         let lines =
@@ -138,10 +136,35 @@ impl FieldWriter<'_, '_> {
         }
     }
 
+    /// Copies each changed field whose mark the edit may delete to the lines that stay, and returns those fields. A line
+    /// from a concurrent edit has an older value in its description or in a mark, and that value would come back.
+    fn keep_fields(&mut self, tree: &Tree<Plan>, container: usize, changed: &[String]) -> Vec<String> {
+        let (id, pieces) = (tree[container].node.id(), self.scope.pieces());
+        let mut copied = Vec::new();
+        for (field, holders) in self.holders.fields(id) {
+            if changed.iter().any(|changed| changed == field) {
+                continue;
+            }
+            let Some(value) = self.holders.value_at_risk(id, field) else { continue };
+            let key = field_key(id, field);
+            let mut hosts = self.kept_pieces(tree, container);
+            hosts.extend(holders);
+            hosts.retain(|piece| pieces[*piece].head.get(&key) != Some(value));
+            if hosts.is_empty() {
+                continue;
+            }
+            // The copy keeps its time and has the lowest priority, so that it gives way to a concurrent change.
+            for anchors in anchors_over_starts(self.text, pieces, hosts) {
+                put(self.text, &key, Some(value), anchors, Priority::Lowest);
+            }
+            copied.push(field.to_owned());
+        }
+        copied
+    }
+
     /// A cell that is added again has its former id, and must not get its former fields.
     fn remove_fields(&mut self, id: &str) {
-        for ((_, field), pieces) in self.holders.range((id, "")..).take_while(|((other, _), _)| *other == id)
-        {
+        for (field, pieces) in self.holders.fields(id) {
             for piece in pieces {
                 let anchors = exactly(self.text, &self.scope.pieces()[*piece].range);
                 put(self.text, &field_key(id, field), None, anchors, Priority::Now);
@@ -151,18 +174,18 @@ impl FieldWriter<'_, '_> {
 
     /// Sees to it that each long attribute of a container is in a mark on one of its markers, so that descriptions can
     /// leave it out.
-    fn hold_long_attrs(&self, tree: &mut Tree<Plan>, container: usize, is_stored: bool, changes: &[Change]) {
+    fn hold_long_attrs(&self, tree: &mut Tree<Plan>, container: usize, is_stored: bool, written: &[String]) {
         let node = Arc::clone(&tree[container].node);
         for name in node.long_attrs() {
             let field = attr_field(&name);
-            let is_changed = changes.iter().any(|change| change.field == field);
+            let is_changed = written.contains(&field);
             let leaves = tree.leaves(container);
             let has_marker = |leaf: &usize| self.marked_piece(&tree[*leaf].data).is_some();
             // Descriptions that have copies already keep them, until one more would be needed.
             if is_stored && !is_changed && !node.is_held(&name) && leaves.iter().all(has_marker) {
                 continue;
             }
-            let holders = if is_stored { self.holders_of(node.id(), &field) } else { &[] };
+            let holders = if is_stored { self.holders.of(node.id(), &field) } else { &[] };
             let mut markers = leaves.iter().filter_map(|leaf| self.marked_piece(&tree[*leaf].data));
             if !markers.any(|piece| is_changed || holders.contains(&piece)) {
                 let Some(host) = leaves.iter().find(|leaf| has_marker(leaf) || tree[**leaf].data.is_given)
@@ -276,10 +299,9 @@ fn changes(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>) -> Vec<Change> {
     changes
 }
 
-/// Writes a field over the starts of these pieces, with one mark for each run of them.
-fn write_change(text: &mut TextMut<'_>, scope: &Scope<'_>, id: &str, change: &Change, mut hosts: Vec<usize>) {
+/// Writes a field over the starts of these pieces.
+fn write_change(text: &mut TextMut<'_>, scope: &Scope<'_>, id: &str, change: &Change, hosts: Vec<usize>) {
     let (key, pieces) = (field_key(id, &change.field), scope.pieces());
-    hosts.lean_sort_unstable();
     let (old, new) = if id.is_empty() {
         (change.old.clone(), change.new.clone())
     } else {
@@ -287,12 +309,21 @@ fn write_change(text: &mut TextMut<'_>, scope: &Scope<'_>, id: &str, change: &Ch
         let time = last.saturating_add(1).max(if change.is_repair { 0 } else { text.time() });
         (format!("{last} {}", change.old), format!("{time} {}", change.new))
     };
+    let priority = if change.is_repair { Priority::Lowest } else { Priority::Now };
+    for anchors in anchors_over_starts(text, pieces, hosts) {
+        // An undo must leave the old value here, because a description may have copied the new one by then.
+        text.change_mark(&key, [&old, &new], anchors, priority);
+    }
+}
+
+/// The anchors of one mark for each run of these pieces.
+fn anchors_over_starts(text: &TextMut<'_>, pieces: &[Piece], mut hosts: Vec<usize>) -> Vec<(Cursor, Cursor)> {
+    hosts.lean_sort_unstable();
+    let mut anchors = Vec::new();
     for run in hosts.chunk_by(|a, b| b - a <= 1) {
         let last = &pieces[run[run.len() - 1]];
         let end = if last.head.kind == Kind::Marked { last.range.start + 1 } else { last.range.end };
-        let anchors = exactly(text, &(pieces[run[0]].range.start..end));
-        // An undo must leave the old value here, because a description may have copied the new one by then.
-        let priority = if change.is_repair { Priority::Lowest } else { Priority::Now };
-        text.change_mark(&key, [&old, &new], anchors, priority);
+        anchors.push(exactly(text, &(pieces[run[0]].range.start..end)));
     }
+    anchors
 }
