@@ -1,3 +1,5 @@
+import { checkString } from './check.js'
+
 /** The node number of a container that has not been edited through its locator. */
 const NO_NODE = 0
 
@@ -9,7 +11,8 @@ export class Locator {
   #node = NO_NODE
 
   constructor(address: string) {
-    this.address = address
+    // The module reads the address during a call, and an error at that point would leave the document locked.
+    this.address = checkString(address, 'address')
   }
 
   get node(): number {
