@@ -51,6 +51,19 @@ async fn every_reference_has_a_target_and_every_component_is_used() {
 }
 
 #[tokio::test]
+async fn the_routes_of_the_first_release_list_text_for_every_error() {
+    let document = document(None).await;
+    for (method, path) in [("get", "/v1/status"), ("get", "/v1/doc/{name}"), ("delete", "/v1/doc/{name}")] {
+        let responses = document["paths"][path][method]["responses"].as_object().unwrap();
+        for (status, response) in responses.iter().filter(|(status, _)| status.starts_with(['4', '5'])) {
+            let pointer = response["$ref"].as_str().unwrap().trim_start_matches('#');
+            let content = &document.pointer(pointer).unwrap()["content"];
+            assert!(content.get("text/plain").is_some(), "{status} of {method} {path}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_server_is_relative_to_the_document_unless_there_is_a_public_url() {
     for (public_url, server) in
         [(None, ".."), (Some("wss://localhost:8443/crdt/sync"), "https://localhost:8443/crdt")]
