@@ -271,8 +271,9 @@ pub trait Replicated {
     /// events that this replica has. If `until` has them all, the result is that of
     /// [`delta_since`](Self::delta_since), which may be a snapshot.
     ///
-    /// `until` need not be a version that ever existed: to leave out an author, lower its entry. The receiver
-    /// then rejects events that depend on the omitted ones with [`ApplyError::Missing`].
+    /// Neither version need ever have existed: to leave out an author, lower its entry in `until`, or raise it in
+    /// `since`. A receiver that cannot apply the delta without the omitted events rejects it with
+    /// [`ApplyError::Missing`], and never with another error.
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta;
 
     /// Whether a replica at `since` lacks events that were garbage-collected here.

@@ -6,6 +6,7 @@
 //! | file | purpose |
 //! |---|---|
 //! | `diff.rs` | computes the delta between two versions, and where a large one may be divided |
+//! | `overtaken.rs` | finds the events outside a delta that have removed or erased some of its content |
 //! | `validate.rs` | checks that a delta fits the document |
 //! | `causality.rs` | checks that text edits refer only to characters that their author had seen |
 //! | `screen.rs` | keeps a client's delta from changing events that are here already |
@@ -19,6 +20,7 @@ pub(crate) mod causality;
 pub(crate) mod clock_skew;
 pub(crate) mod contradiction;
 pub(crate) mod diff;
+mod overtaken;
 mod run_index;
 pub(crate) mod screen;
 pub(crate) mod validate;

@@ -531,19 +531,23 @@ impl Text {
 
     /// Whether this text has operations in these sorted spans.
     pub(crate) fn touches(&self, spans: &[Span]) -> bool {
-        const FEW_SPANS: usize = 64;
         // A text from a file contains no later events; an edit would have changed it into another kind.
         if self.stored().is_some_and(|stored| !stored.has_some_of(spans)) {
             return false;
         }
-        // Otherwise a delta would try each of its writers on each of its texts.
-        let narrowed = (spans.len() > FEW_SPANS).then(|| self.spans_of_authors(spans));
-        let spans = narrowed.as_deref().unwrap_or(spans);
+        let spans = &*self.narrowed(spans);
         let text = self.for_events(spans);
         match text.compact() {
             Some(compact) => compact.touches(spans),
             None => spans.iter().any(|span| text.core().touches(*span)),
         }
+    }
+
+    /// Leaves the writers of other texts out of many spans. Otherwise a delta would try each writer on each of its texts.
+    #[inline]
+    pub(in crate::text) fn narrowed<'s>(&self, spans: &'s [Span]) -> Cow<'s, [Span]> {
+        const FEW_SPANS: usize = 64;
+        if spans.len() > FEW_SPANS { self.spans_of_authors(spans).into() } else { spans.into() }
     }
 
     /// The operations among these events, by number.

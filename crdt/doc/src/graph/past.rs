@@ -41,6 +41,14 @@ impl EventGraph {
         self.all_parents().0.iter().filter(move |(_, parents)| follows(parents)).map(|(event, _)| *event)
     }
 
+    /// Whether any other event directly follows one of these. Costs a pass over the graph.
+    pub(crate) fn has_successor_outside(&self, events: &DotRanges) -> bool {
+        let is_continued = |span: Span| span.to < self.version.get(span.replica);
+        let mut others = self.all_parents().0.iter().filter(|(event, _)| !events.contains(**event));
+        events.iter_ranges().any(is_continued)
+            || others.any(|(_, parents)| parents.iter().any(|parent| events.contains(*parent)))
+    }
+
     /// The events here that the author of an event had not seen; `None` if it is forgotten.
     pub(crate) fn unseen_by(&self, event: Dot) -> Option<Vec<Span>> {
         if self.forgotten().contains(event) {

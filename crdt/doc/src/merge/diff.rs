@@ -5,14 +5,13 @@
 //! text operations.
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
 
 use crdt_core::context::DotRanges;
 use crdt_core::dots::RemovalLog;
-use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
 use crdt_core::{Delta, Dot, Span, VersionVector};
 
+use super::overtaken::Overtaken;
 use crate::encoding::delta::{StateDelta, encode};
 use crate::encoding::snapshot::encode_snapshot;
 use crate::graph::derived::{Purpose, is_derived_id};
@@ -153,12 +152,15 @@ impl<'a> Diff<'a> {
     fn encode_events(&self, spans: Vec<Span>, until: &VersionVector, apart: Option<&mut Apart<'a>>) -> Delta {
         let events: DotRanges = spans.iter().copied().collect();
         let written = self.state.nodes().written_by(&spans);
-        let mut effects = StateDelta {
-            needed: self.needed(&spans, &events, until),
-            removals: self.state.lazy_removals().part(&events),
-            fragment: self.state.nodes().part_among(&written.values, &events),
-        };
+        let removals = self.state.lazy_removals().part(&events);
+        let fragment = self.state.nodes().part_among(&written.values, &events);
         let texts = self.state.texts().touched_among(&written.texts, &spans);
+        let needed = match apart {
+            // That delta is for a replica in this process, which certainly has all of `since`.
+            Some(_) => Vec::new(),
+            None => self.overtaken(&spans, &events, until).needed(&removals, &texts),
+        };
+        let mut effects = StateDelta { needed, removals, fragment };
         let parents = self.state.graph().parents_in(&spans);
         let Some(apart) = apart else { return encode(spans, &parents, &effects, &texts) };
         for (path, text) in texts {
@@ -175,57 +177,19 @@ impl<'a> Diff<'a> {
         let events: DotRanges = spans.iter().copied().collect();
         let mut placeholders = Vec::new();
         self.state.nodes().fragment(&events).for_each_placeholder(|id| placeholders.push(id));
-        (self.needed(spans, &events, until), placeholders)
+        let removals = self.state.lazy_removals().part(&events);
+        let texts = self.state.texts().touched_by(spans);
+        (self.overtaken(spans, &events, until).needed(&removals, &texts), placeholders)
     }
 
     #[inline]
-    fn needed(&self, spans: &[Span], events: &DotRanges, until: &VersionVector) -> Vec<Dot> {
-        if std::ptr::eq(until, self.state.version()) || until == self.state.version() {
-            return Vec::new(); // the usual case: there are no later events
-        }
-        let mut needed = self.later_removals(events, until);
-        self.add_later_erasures(spans, until, &mut needed);
-        needed
-    }
-
-    /// Finds the events after both versions that removed a value written by a `wanted` event. The delta cannot
-    /// carry that value any more, so the receiver must wait for these events too.
-    fn later_removals(&self, wanted: &DotRanges, until: &VersionVector) -> Vec<Dot> {
-        let later: DotRanges = self.state.version().since(&until.clone().merged(self.since)).collect();
-        // An event that only expired characters is not needed, because their insertions are still sent.
-        let typed = OnceCell::new();
-        let is_typed = |ended: &DotRanges| {
-            ended
-                .meet(wanted)
-                .without(typed.get_or_init(|| self.state.texts().inserted_by(wanted)))
-                .is_empty()
-        };
-        let ends_wanted = |(by, ended): (Dot, &DotRanges)| {
-            (ended.intersects(wanted) && !(ended.contains(by) && is_typed(ended))).then_some(by)
-        };
-        self.state.removals().part(&later).iter().filter_map(ends_wanted).collect()
-    }
-
-    /// Adds the events to `needed` without which a delta of `spans` would show erased characters: the
-    /// deletions of those characters that are in neither version.
-    fn add_later_erasures(&self, spans: &[Span], until: &VersionVector, needed: &mut Vec<Dot>) {
-        let mut latest = VersionVector::new();
-        for deletion in self
-            .state
-            .texts()
-            .touched_by(spans)
-            .into_iter()
-            .flat_map(|(_, text)| text.erasures_needed_by(spans))
-        {
-            if !self.since.contains(deletion) && !until.contains(deletion) {
-                latest.advance(deletion.replica, deletion.seq);
-            }
-        }
-        if !latest.is_empty() {
-            needed.extend(latest.iter().map(|(replica, seq)| Dot::new(replica, seq)));
-            needed.lean_sort_unstable();
-            needed.dedup();
-        }
+    fn overtaken<'b>(
+        &'b self,
+        spans: &'b [Span],
+        events: &'b DotRanges,
+        until: &'b VersionVector,
+    ) -> Overtaken<'b> {
+        Overtaken::new(self.state, self.since, until, spans, events)
     }
 
     /// Whether to send a snapshot to the other replica. It needs one if it is behind the horizon, and

@@ -116,6 +116,15 @@ impl Removals {
         self.log.get().or(self.merged.as_deref())
     }
 
+    /// Whether [`recent`](Self::recent) may lack entries that ended one of these events.
+    #[inline]
+    pub(crate) fn is_undecoded_for(&self, events: &DotRanges) -> bool {
+        let Some((_, file)) = self.stored.as_deref().filter(|_| self.log.get().is_none()) else {
+            return false;
+        };
+        events.iter_ranges().any(|span| file.has_some_of(span))
+    }
+
     /// Adds the entries of a delta, without decoding the log.
     pub(crate) fn merge(&mut self, entries: &RemovalLog, forgotten: &VersionVector) {
         let is_closed = match self.stored.as_deref().filter(|_| self.log.get().is_none()) {

@@ -47,24 +47,24 @@ impl Text {
             && self.all_ops().any(|(_, op)| inserts_erased(&op))
     }
 
-    /// If `spans` insert erased characters, returns the last event of each deletion of any erased character.
-    /// A replica that applied the insertions without those would show [`ERASED`].
+    /// If `spans` insert erased characters, returns the last event and the targets of each deletion of any erased
+    /// character. A replica that applied the insertions without those would show [`ERASED`].
     ///
     /// Deletions of characters outside `spans` are included, so that a caller that extends `spans` by the
     /// result is done after one round.
-    pub(crate) fn erasures_needed_by(&self, spans: &[Span]) -> Vec<Dot> {
-        if !self.touches(spans) {
-            return Vec::new();
-        }
-        if !spans.iter().flat_map(|span| self.ops(*span)).any(|(_, op)| inserts_erased(&op)) {
+    pub(crate) fn erasures_needed_by(&self, spans: &[Span]) -> Vec<(Dot, Span)> {
+        if !self.narrowed(spans).iter().flat_map(|span| self.ops(*span)).any(|(_, op)| inserts_erased(&op)) {
             return Vec::new();
         }
         let core = self.core();
         let erased = core.erased();
-        let deletes_erased =
-            |op: &Op<'_>| op.targets().is_some_and(|span| erased.parts(span).next().is_some());
-        let deletions = core.all_ops().filter(|(_, op)| deletes_erased(op));
-        deletions.map(|(at, op)| Dot::new(at.replica, op.events(at).to)).collect()
+        let mut deletions = Vec::new();
+        for (at, op) in core.all_ops() {
+            if let Some(targets) = op.targets().filter(|targets| erased.overlaps(*targets)) {
+                deletions.push((Dot::new(at.replica, op.events(at).to), targets));
+            }
+        }
+        deletions
     }
 }
 
