@@ -28,7 +28,9 @@
 //! of a busy link to large ones. After a reconnect, an interrupted transfer resumes where it stopped.
 //!
 //! **Received deltas are checked, stored and acknowledged.** A delta whose dependencies are missing waits in
-//! a bounded buffer, and a malformed one closes the link. If [`Config::max_drift`] is set, events with
+//! a bounded buffer. Two deltas can wait for each other, so one that waits too long is requested again, together
+//! with all that it may depend on. A daemon makes the same request if a document refuses a delta of another
+//! daemon ([`Node::keep_retrying`]), and both list the document as [`Stuck`]. A malformed delta closes the link. If [`Config::max_drift`] is set, events with
 //! timestamps further in the future are requested again later. A node acknowledges events once the shell
 //! reports them as durable. [`Node::ask`] collects acknowledgements from peers beyond the direct neighbours.
 //!

@@ -68,6 +68,7 @@ pub use index::catalogue::{Catalogue, Entry, Page};
 pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};
 pub use link::broadcasts::Broadcast;
+pub use link::refusal::Stuck;
 pub use link::withholding::Withholding;
 pub use mux::Mux;
 #[cfg(feature = "testkit")]

@@ -18,6 +18,7 @@ pub(crate) mod peer_docs;
 pub(crate) mod presence;
 pub(crate) mod queries;
 mod receipts;
+pub(crate) mod refusal;
 pub(crate) mod resume;
 mod scheduler;
 pub(crate) mod scope;
@@ -56,6 +57,7 @@ use crate::link::handshake::Handshake;
 use crate::link::peer_docs::PeerDocs;
 use crate::link::presence::LinkPresence;
 use crate::link::queries::LinkQueries;
+use crate::link::refusal::Retries;
 use crate::link::scope::Scope;
 use crate::link::send_queue::SendQueue;
 use crate::link::summaries::Summaries;
@@ -82,6 +84,7 @@ pub(crate) struct Link {
     gate: Option<Arc<dyn Gate>>,
     pub(crate) authors: LinkAuthors,
     pub(crate) withholding: LinkWithholding,
+    retries: Retries,
     pub(crate) wire: Wire,
     pub(crate) docs: PeerDocs,
 
@@ -131,6 +134,7 @@ impl Link {
             self.pauses.deadline(),
             self.differences.deadline(),
             self.requests.deadline(),
+            self.retries.deadline(),
             self.race.deadline(),
             self.presence.deadline(),
         ];

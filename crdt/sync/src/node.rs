@@ -13,6 +13,7 @@ mod forget;
 pub(crate) mod model_check;
 mod peers;
 mod receive;
+mod refusals;
 #[cfg(test)]
 mod tests;
 mod transmit;
@@ -22,8 +23,8 @@ pub use forget::ForgetError;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crdt_core::VersionVector;
 use crdt_core::internal::sorted::SortedSet;
+use crdt_core::{ApplyError, VersionVector};
 
 use crate::ack_query::AckQueries;
 use crate::authors::AuthorChecks;
@@ -111,9 +112,12 @@ pub struct Node<D> {
     /// Whether a Decided frame has arrived since the shell last asked.
     has_new_decisions: bool,
     closed_traffic: TrafficByRole,
+    refused_deltas: u64,
 
     /// Whether peers with the role of a client may only read.
     refuses_client_writes: bool,
+    /// Whether a document that another daemon keeps sending wrongly is [requested again and again](Self::keep_retrying).
+    keeps_retrying: bool,
     /// Whether the shell's store takes compact deltas.
     stores_compact: bool,
     /// Whether links may have become ready since that was last checked.
@@ -152,12 +156,14 @@ impl<D: Document> Node<D> {
             withheld: VecDeque::new(),
             has_new_decisions: false,
             refuses_client_writes: false,
+            keeps_retrying: false,
             stores_compact: D::IS_CLIENT_ONLY,
 
             links_dirty: false,
             already_dirty: None,
 
             closed_traffic: TrafficByRole::default(),
+            refused_deltas: 0,
             #[cfg(feature = "testkit")]
             injected_bug: None,
             config,
@@ -339,19 +345,25 @@ impl<D: Document> Node<D> {
         self.clock_skew.handle_timeout(now, self.config.max_drift, &mut self.links, &self.docs);
         self.continue_indexing(now);
         self.unfinished.expire(now);
-        let Node { config, outputs, docs, links, .. } = self;
-        for id in links.due(now) {
+        for id in self.links.due(now) {
+            let Node { config, outputs, docs, links, .. } = self;
             let next_digest = now.saturating_add(self.rng.jitter(config.anti_entropy_interval));
             let Some(link) = links.get_mut(&id) else { continue };
             link.handle_timeout(now, config);
+            if !D::IS_CLIENT_ONLY {
+                link.retry_refused(now, docs, self.plumtree.graft_timeout());
+            }
             let has_backlog = link.is_exchanging_backlog(now);
             if link.digests.handle_timeout(now, next_digest, has_backlog, config) {
                 link.begin_round(self.idle_rounds, docs, config);
                 self.progress.retry_ack_all(now, link, docs, config, outputs);
             }
             self.plumtree.finish_race(now, id, links, docs, &config.interest);
-            self.plumtree.request_overdue(now, id, links, docs, &self.clock_skew);
+            for doc in self.plumtree.request_overdue(now, id, links, docs, &self.clock_skew) {
+                self.refuse_for_now(now, id, &doc, &ApplyError::Missing);
+            }
         }
+        let Node { config, outputs, docs, links, .. } = self;
         self.cursors.handle_timeout(now, links, docs, config);
         self.queries.handle_timeout(now, links, config.role);
         self.presences.handle_timeout(now, links, config, outputs);

@@ -21,6 +21,9 @@ const GRAFTS: usize = 2;
 /// The longest graft timeout, as a multiple of `Config::want_delay`.
 pub(crate) const MAX_TIMEOUT_FACTOR: u64 = 16;
 
+/// For how long an author counts as active after one of its events has arrived, in ms.
+const ACTIVE_FOR: Millis = 60_000;
+
 /// Where an author's events come from.
 #[derive(Clone, Copy, Debug)]
 struct Parent {
@@ -75,6 +78,11 @@ impl Plumtree {
     /// Whether an event of this author has arrived within the graft timeout.
     fn is_flowing(&self, now: Millis, author: ReplicaId) -> bool {
         self.parents.get(&author).is_some_and(|parent| now < parent.at.saturating_add(self.graft_timeout))
+    }
+
+    /// Whether more events of this author may well be on their way.
+    fn is_active(&self, now: Millis, author: ReplicaId) -> bool {
+        self.parents.get(&author).is_some_and(|parent| now < parent.at.saturating_add(ACTIVE_FOR))
     }
 
     fn record_request(&mut self, author: ReplicaId, link: LinkId) {

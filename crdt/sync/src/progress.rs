@@ -79,6 +79,7 @@ impl Progress {
         }
         let state = link.docs.entry(doc);
         if state.is_refused() {
+            link.docs.charge(doc, |state| state.record_refused(delta));
             return false;
         }
         if state.is_unintroduced() {

@@ -10,6 +10,7 @@ mod names;
 mod namespaces;
 mod plumtree;
 mod presence;
+mod refusals;
 mod settling;
 mod transfers;
 mod writers;

@@ -8,6 +8,10 @@ use crdt::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, Version
 
 /// A value that one can write, and that no other takes.
 pub(crate) const REFUSED: &[u8] = b"refused";
+/// One that others refuse unless a later event comes with it, as if a relay had left something out.
+pub(crate) const UNFINISHED: &[u8] = b"unfinished";
+/// One that depends on something that nobody has.
+pub(crate) const ORPHAN: &[u8] = b"orphan";
 /// One that only later programs know.
 pub(crate) const LATER: &[u8] = b"later";
 /// One that is larger than others allow.
@@ -113,6 +117,12 @@ impl Replicated for Toy {
         r.end()?;
         if events.iter().any(|(_, event)| event.value == REFUSED) {
             return Err(ApplyError::Refused("a value that this document refuses"));
+        }
+        if events.last().is_some_and(|(_, event)| event.value == UNFINISHED) {
+            return Err(ApplyError::Refused("a value that needs a later one"));
+        }
+        if events.iter().any(|(_, event)| event.value == ORPHAN) {
+            return Err(ApplyError::Missing);
         }
         if events.iter().any(|(_, event)| event.value == LATER) {
             return Err(ApplyError::Invalid(DecodeError::Version { found: 9, known: 2 }));

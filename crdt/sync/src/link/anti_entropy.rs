@@ -90,6 +90,10 @@ impl Link {
                 // A user may be waiting, so this answer does not wait for a pause.
                 self.digests.queue();
             }
+            if between_daemons {
+                // A daemon without a store sends no Acks, so nothing else may show that it has the events.
+                self.withholding.clear_received();
+            }
             if is_full_sync {
                 self.sketch.mark_resolved();
                 self.cursor.advance(docs.feed().last());

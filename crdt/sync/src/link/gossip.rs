@@ -18,6 +18,7 @@ use crate::frame::version::Subject;
 use crate::frame::{AGE_STEP, Frame};
 use crate::io::Outputs;
 use crate::link::charges::max_charged_entries;
+use crate::link::gossip::requests::Want;
 use crate::link::{Capabilities, Fault, Link, Reported};
 use crate::{Config, DocId, Document, Interest, Kind, MAX_FRAME_ENTRIES, MAX_VERSION_ENTRIES, Millis};
 
@@ -170,14 +171,38 @@ impl Link {
         }
     }
 
+    /// Requests a document of which we have `version`, in one delta that depends on nothing else.
+    ///
+    /// The peer starts from our version only for the authors that a Want names, and leaves out those that we have pruned.
+    /// So this also names the authors of whom nothing is known to be missing, if they `may_have_written` lately.
+    pub(crate) fn request_afresh(
+        &mut self,
+        doc: &DocId,
+        version: &VersionVector,
+        may_have_written: impl Fn(ReplicaId) -> bool,
+    ) {
+        let Some(reported) = self.docs.get(doc).map(|state| state.reported()) else { return };
+        let mut authors = Vec::from_iter(reported.since(version).map(|span| span.replica));
+        for (author, seq) in version.iter() {
+            if reported.get(author) <= seq && may_have_written(author) {
+                authors.push(author);
+            }
+        }
+        authors.truncate(MAX_FRAME_ENTRIES);
+        for author in &authors {
+            self.tree.graft_by_want(*author);
+        }
+        self.requests.push_want(doc, Want { authors, is_afresh: true });
+    }
+
     pub(crate) fn stage_want<D: Document>(&mut self, docs: &Docs<D>) -> Result<(), Fault> {
-        let Some((doc, authors)) = self.requests.next() else { return Ok(()) };
+        let Some((doc, Want { authors, is_afresh })) = self.requests.next() else { return Ok(()) };
         let Some(kind) = self.kind_of(&doc, docs) else { return Ok(()) };
         let version = docs.version(&doc);
         let entry = |author: &ReplicaId| Ok((self.wire.replica_index(*author)?, version.get(*author)));
         let entries = authors.iter().take(MAX_FRAME_ENTRIES).map(entry).collect::<Result<Vec<_>, Fault>>()?;
         let frame = Frame::Want { doc: self.doc_index(&doc, kind)?, version: entries };
-        self.wire.stage_receipt();
+        self.wire.stage_receipt(is_afresh);
         self.wire.stage(&frame);
         Ok(())
     }

@@ -7,7 +7,8 @@ use crate::docs::DocSlot;
 use crate::docs::steps::StepSize;
 use crate::link::gossip::atomic::Dropped;
 use crate::link::receipts::InFlight;
-use crate::{DeletionConflict, Document, Kind};
+use crate::link::refusal::Refusal;
+use crate::{DeletionConflict, Document, Kind, Millis};
 
 /// What each document that a peer mentions is charged, in version entries, on top of its versions.
 pub(crate) const DOC_OVERHEAD: usize = 6;
@@ -83,8 +84,8 @@ pub(crate) struct PeerDocState {
     /// Whether an edit or the number of writers exceeds the peer's limits. No further deltas are sent then.
     too_large: bool,
     readability: Readability,
-    /// Whether the document rejected a delta from the peer. No further deltas are accepted then.
-    refused: bool,
+    /// Set if the peer's deltas are not accepted, or have failed and are being tried again.
+    refusal: Option<Box<Refusal>>,
     /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
     incompatible: bool,
     /// Set while the peer has a tombstone that does not cover our document.
@@ -162,12 +163,17 @@ impl PeerDocState {
         self.synced
     }
 
+    /// Whether the peer's deltas are dropped unread.
     pub(crate) fn is_refused(&self) -> bool {
-        self.refused
+        self.refusal().is_some_and(Refusal::drops_deltas)
+    }
+
+    pub(super) fn refusal(&self) -> Option<&Refusal> {
+        self.refusal.as_deref()
     }
 
     pub(crate) fn is_incompatible(&self) -> bool {
-        self.refused && self.incompatible
+        self.is_refused() && self.incompatible
     }
 
     pub(crate) fn mark_incompatible(&mut self) {
@@ -210,7 +216,7 @@ impl PeerDocState {
     pub(super) fn is_settled(&self, kind: Kind, version: &VersionVector) -> bool {
         self.has_version
             && self.synced
-            && !self.refused
+            && self.refusal.is_none()
             && self.deletion_conflict.is_none()
             && !self.is_unreadable()
             && self.kind.is_none_or(|theirs| theirs == kind)
@@ -257,19 +263,33 @@ impl PeerDocState {
         result
     }
 
-    /// Returns `false` if the document was refused already.
-    pub(super) fn refuse(&mut self) -> bool {
-        !std::mem::replace(&mut self.refused, true)
+    /// Returns whether the document had no refusal before.
+    pub(super) fn set_refusal(&mut self, refusal: Refusal) -> bool {
+        self.refusal.replace(Box::new(refusal)).is_none()
     }
 
-    /// Returns whether the document was refused.
+    /// Returns whether the document had a refusal.
     pub(super) fn accept_again(&mut self) -> bool {
-        std::mem::take(&mut self.refused)
+        self.refusal.take().is_some()
+    }
+
+    /// See [`Refusal::end_pause`].
+    pub(super) fn end_pause(&mut self, now: Millis) -> bool {
+        self.refusal.as_mut().is_some_and(|refusal| refusal.end_pause(now))
+    }
+
+    /// Records a delta that has failed or is dropped unread, if the document will be requested again. The peer counts it
+    /// as sent, so that request must name its authors.
+    pub(crate) fn record_refused(&mut self, delta: &Delta) {
+        if self.refusal().is_some_and(Refusal::is_temporary) {
+            self.record_received(&delta.spans);
+            self.record_dropped(delta);
+        }
     }
 
     /// Forgets what was announced and refused, because it concerned a document that has been replaced.
     pub(super) fn restart(&mut self) {
-        (self.have_sent, self.announced, self.too_large, self.refused) = (false, None, false, false);
+        (self.have_sent, self.announced, self.too_large, self.refusal) = (false, None, false, None);
         self.readability = Readability::Readable;
         self.deletion_conflict = None;
         // A peer that had the tombstone first has ignored the earlier acknowledgements.
@@ -341,7 +361,7 @@ impl PeerDocState {
     }
 
     fn resend_after(&mut self, author: ReplicaId, seq: u64) {
-        // A peer that has refused a delta does not ask again, so this one has not decoded it.
+        // A peer that cannot read a delta does not ask again, so this one has not decoded it.
         if self.readability == Readability::Offered {
             self.readability = Readability::Unreadable;
         }

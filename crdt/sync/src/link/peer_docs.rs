@@ -8,6 +8,7 @@ use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Delta, Span, VersionVector};
 
 use crate::link::peer_doc::{PeerDocState, Reservation};
+use crate::link::refusal::Refusal;
 use crate::link::scope::Scope;
 use crate::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
 
@@ -24,7 +25,7 @@ pub(crate) struct PeerDocs {
     charged_entries: usize,
     /// The sum of [`PeerDocState::reservation`].
     reservation: Reservation,
-    /// The number of documents for which the peer's deltas are refused.
+    /// The number of documents that have a [`Refusal`].
     refused: usize,
     /// Whether the digests have been equal since either interest last changed.
     in_sync: bool,
@@ -123,11 +124,9 @@ impl PeerDocs {
         self.charged_entries
     }
 
-    /// Refuses all further deltas for a document. Returns `false` if they were refused already.
-    pub(crate) fn refuse(&mut self, doc: &DocId) -> bool {
-        let is_new = self.charge(doc, PeerDocState::refuse);
+    pub(super) fn set_refusal(&mut self, doc: &DocId, refusal: Refusal) {
+        let is_new = self.charge(doc, |state| state.set_refusal(refusal));
         self.refused += usize::from(is_new);
-        is_new
     }
 
     /// Ends the refusal of a document.
@@ -149,7 +148,7 @@ impl PeerDocs {
     /// Starts afresh with a document that was replaced by its tombstone.
     pub(crate) fn restart(&mut self, doc: &DocId) {
         if let Some(state) = self.states.get_mut(doc) {
-            self.refused -= usize::from(state.is_refused());
+            self.refused -= usize::from(state.refusal().is_some());
             state.restart();
         }
     }
@@ -283,6 +282,11 @@ impl PeerDocs {
         if let Some(state) = self.get_mut(doc) {
             state.record_dropped(delta);
         }
+    }
+
+    /// Whether a document has a [`Refusal`], even if its deltas are being read again.
+    pub(crate) fn has_failed(&self, doc: &DocId) -> bool {
+        self.get(doc).is_some_and(|state| state.refusal().is_some())
     }
 
     pub(crate) fn is_refused(&self, doc: &DocId) -> bool {

@@ -3,6 +3,9 @@
 //! A link delivers every frame in order, so both sides count its content frames, and a Want follows the number that
 //! its sender has received. Suppose that a document went out in frame 40. A Want after "Received 25" has crossed it,
 //! and is ignored. One after "Received 40" shows that the peer has dropped the delta, which is then sent again.
+//!
+//! A node that cannot use what it has received asks *afresh*: it claims to have received every frame. The peer then sends
+//! all that the Want names again in one delta, including what is still on the line.
 
 use crdt_core::{ReplicaId, VersionVector};
 
@@ -42,9 +45,10 @@ impl Receipts {
     }
 
     /// The frame that precedes a Want, unless the peer knows its number already.
-    pub(super) fn next_frame(&mut self) -> Option<Frame> {
-        let told = self.told.replace(self.received);
-        (told != self.told).then_some(Frame::Received(self.received))
+    pub(super) fn next_frame(&mut self, is_afresh: bool) -> Option<Frame> {
+        let received = if is_afresh { u64::MAX } else { self.received };
+        let told = self.told.replace(received);
+        (told != self.told).then_some(Frame::Received(received))
     }
 }
 

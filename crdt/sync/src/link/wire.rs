@@ -59,8 +59,8 @@ impl Wire {
     }
 
     /// Tells the peer how much has arrived, before a Want.
-    pub(super) fn stage_receipt(&mut self) {
-        if let Some(frame) = self.receipts.next_frame() {
+    pub(super) fn stage_receipt(&mut self, is_afresh: bool) {
+        if let Some(frame) = self.receipts.next_frame(is_afresh) {
             self.stage(&frame);
         }
     }

@@ -15,6 +15,7 @@ use crdt_core::{Delta, ReplicaId, VersionVector};
 use crate::docs::Docs;
 use crate::frame::{Frame, MAX_LABEL};
 use crate::io::Outputs;
+use crate::link::refusal::Refusal;
 use crate::link::{Link, Wire};
 use crate::{DocId, Document, Gate, Kind, LARGE_VALUE, LinkId, MAX_FREEING_DELTA, Millis, Output, Role};
 
@@ -83,6 +84,11 @@ impl LinkWithholding {
         !self.to_send.is_empty()
     }
 
+    /// Forgets what the peer has said, because it has turned out to have all of our events.
+    pub(super) fn clear_received(&mut self) {
+        self.received.clear();
+    }
+
     /// Tells the peer that its edits are withheld. Only a daemon does that.
     pub(crate) fn tell(&mut self, doc: &DocId, why: Withholding, our_role: Role) {
         if our_role == Role::Daemon && self.to_send.len() < MAX_WAITING {
@@ -129,6 +135,9 @@ impl Link {
     ) {
         let version = docs.get(&doc).map(|slot| slot.version().clone());
         let Some(version) = version.filter(|_| self.handshake.is_daemon()) else { return };
+        if self.docs.get(&doc).is_some_and(|state| state.is_unreadable()) {
+            return; // this has been reported, with a reason that names the remedy
+        }
         let is_new = self.why_withheld(&doc).is_none();
         let withheld = reason.strip_prefix(CLOCK_SKEW).or_else(|| reason.strip_prefix(WITHHELD));
         let why = Withholding {
@@ -205,13 +214,35 @@ impl Link {
     /// Accepts no more deltas for a document. The link stays up for the other documents.
     pub(crate) fn refuse(&mut self, doc: &DocId, reason: &dyn Display, outputs: &mut Outputs) {
         self.requests.cancel(doc);
-        if self.docs.refuse(doc) {
-            outputs.push_back(Output::Refused {
-                link: self.id(),
-                doc: doc.clone(),
-                reason: reason.to_string(),
-            });
+        if self.docs.is_refused(doc) {
+            return;
         }
+        let (reason, is_first) = (reason.to_string(), !self.docs.has_failed(doc));
+        // Only the refusals of daemons are listed, so those of clients need no memory for their cause.
+        let cause = if self.handshake.is_daemon() { reason.clone() } else { String::new() };
+        self.docs.set_refusal(doc, Refusal::lasting(cause));
+        if is_first {
+            outputs.push_back(Output::Refused { link: self.id(), doc: doc.clone(), reason });
+        }
+    }
+
+    /// Like [`refuse`](Self::refuse), for a cause that no other delta would avoid. Another daemon is told, so that the
+    /// document shows as stuck at both ends.
+    pub(crate) fn refuse_for_good(
+        &mut self,
+        doc: &DocId,
+        reason: &dyn Display,
+        our_role: Role,
+        outputs: &mut Outputs,
+    ) {
+        if self.handshake.is_daemon() && !self.docs.is_refused(doc) {
+            self.withholding.tell(
+                doc,
+                Withholding { is_clock_skew: false, reason: reason.to_string() },
+                our_role,
+            );
+        }
+        self.refuse(doc, reason, outputs);
     }
 
     /// Like [`refuse`](Self::refuse), and sends the reason to the peer.

@@ -221,7 +221,7 @@ impl<D: Document> Node<D> {
             Ok(slot) => slot.version(),
             // Without a refusal, the delta would be requested again and again.
             Err(error @ (OpenError::UnknownKind(_) | OpenError::TooMany)) => {
-                link.refuse(doc, &error, &mut self.outputs);
+                link.refuse_for_good(doc, &error, self.config.role, &mut self.outputs);
                 return Ok(());
             }
             Err(_) => return Ok(()),
@@ -434,6 +434,7 @@ impl<D: Document> Node<D> {
 
     /// Reports the links on which a changed document is now synced, and answers the queries that waited for it.
     pub(super) fn report_progress(&mut self, doc: &DocId) {
+        self.end_refusals(doc);
         self.progress.report_synced(doc, &mut self.links, &self.docs, &mut self.outputs);
         self.queries.answer_about(doc, &mut self.links, &self.docs, &self.config);
     }
@@ -464,23 +465,13 @@ impl<D: Document> Node<D> {
             // link.
             ApplyError::Invalid(DecodeError::Version { .. } | DecodeError::Limit { .. }) => {}
             ApplyError::Invalid(error) => return Err(format!("invalid delta for {doc}: {error}")),
-            // We are behind the peer's garbage collection horizon. The app needs the snapshot to rebase its
-            // edits.
-            ApplyError::Behind => {
-                if let Some(slot) = self.docs.get_mut(doc) {
-                    self.pending.keep_snapshot(slot, tried.delta);
-                }
-            }
             _ => {}
         }
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        match error {
-            // The peer is behind our horizon, and needs a snapshot to learn that and to rebase.
-            ApplyError::Late => link.send_snapshot(doc),
-            ApplyError::OtherType { .. } => link.docs.entry(doc).mark_incompatible(),
-            _ => {}
+        self.refuse_delta(now, id, doc, delta, &error);
+        // We are behind the peer's garbage collection horizon. The app needs the snapshot to rebase its edits.
+        if let (ApplyError::Behind, Some(slot)) = (error, self.docs.get_mut(doc)) {
+            self.pending.keep_snapshot(slot, tried.delta);
         }
-        link.refuse(doc, &error, &mut self.outputs);
         Ok(())
     }
 
@@ -570,6 +561,7 @@ impl<D: Document> Node<D> {
     pub(super) fn request_and_ack(&mut self, now: Millis, id: LinkId, doc: &DocId) {
         if let Some(link) = self.links.get_mut(&id) {
             self.progress.request_and_ack(now, link, doc, &self.docs, self.plumtree.graft_timeout());
+            self.plumtree.watch_waiting(now, link, doc, &self.docs, &self.clock_skew);
         }
     }
 }

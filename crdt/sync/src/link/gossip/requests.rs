@@ -12,6 +12,8 @@ use crate::{DocId, Millis};
 pub(crate) const MAX_REQUESTS_AT_ONCE: usize = 256;
 /// How often the interval between unanswered requests doubles.
 const MAX_BACKOFF: u32 = 4;
+/// After this many requests afresh, each followed by a delta that only waited, more of them would not help.
+const MAX_FUTILE_ANSWERS: u32 = 16;
 
 /// Who is expected to send a document's missing events without a further request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +22,14 @@ pub(crate) enum Expected {
     /// The peer has been told what we lack, and has sent nothing of the document since.
     Peer,
     OtherLink,
+}
+
+/// A Want frame to send.
+#[derive(Clone, Debug)]
+pub(super) struct Want {
+    pub(super) authors: Vec<ReplicaId>,
+    /// Whether the peer is to start again from our version, [whatever it has sent](crate::link::receipts).
+    pub(super) is_afresh: bool,
 }
 
 /// When to request a document.
@@ -33,6 +43,8 @@ pub(crate) struct Timer {
     /// The peer's version when the timer was set. If that has arrived, nothing is stuck, however much is new.
     announced: VersionVector,
     expected: Expected,
+    /// The peer's version at an earlier request afresh, and how many later ones it has answered without bringing that.
+    futile: Option<Box<(VersionVector, u32)>>,
 }
 
 impl Timer {
@@ -48,7 +60,7 @@ impl Timer {
         let tries = if is_stuck { self.tries.saturating_add(1).min(MAX_BACKOFF) } else { 0 };
         let at = now.saturating_add(timeout.max(1).saturating_mul(1 << tries));
         let since = if ours.covers(&self.announced) { now } else { self.since };
-        Timer { at, since, tries, announced: theirs.clone(), expected: self.expected }
+        Timer { at, since, tries, announced: theirs.clone(), ..self }
     }
 
     pub(crate) fn expected(&self) -> Expected {
@@ -71,8 +83,7 @@ impl Timer {
 pub(crate) struct Requests {
     timers: SortedMap<DocId, Timer>,
     by_time: SortedSet<(Millis, DocId)>,
-    /// The Want frames to send: documents, with the authors whose events are missing.
-    send: SortedMap<DocId, Vec<ReplicaId>>,
+    send: SortedMap<DocId, Want>,
     /// When the wait last came closer to its end.
     progress_at: Option<Millis>,
 }
@@ -101,6 +112,7 @@ impl Requests {
                     tries: 0,
                     announced: theirs.clone(),
                     expected: Expected::Nobody,
+                    futile: None,
                 },
             );
         }
@@ -111,6 +123,19 @@ impl Requests {
         let Some(timer) = self.timers.get_mut(doc) else { return false };
         timer.expected = expected;
         true
+    }
+
+    /// Counts a request afresh for a document of which we have `ours`. Returns `false` if the peer has answered many
+    /// of those with deltas that depend on something it never sends.
+    pub(crate) fn is_worth_repeating(&mut self, doc: &DocId, ours: &VersionVector) -> bool {
+        let Some(timer) = self.timers.get_mut(doc) else { return true };
+        timer.futile.take_if(|futile| ours.covers(&futile.0));
+        let (_, answers) = &mut **timer.futile.get_or_insert_with(|| Box::new((timer.announced.clone(), 0)));
+        // A peer that has sent nothing since the last request may only be slow.
+        if timer.expected == Expected::Nobody {
+            *answers += 1;
+        }
+        *answers <= MAX_FUTILE_ANSWERS
     }
 
     pub(crate) fn is_asked(&self, doc: &DocId) -> bool {
@@ -142,6 +167,17 @@ impl Requests {
         self.map_times(|at| at.min(now));
     }
 
+    /// Lets a timer expire by `at`, unless it is backing off from a request afresh that has not brought us up to date.
+    pub(crate) fn hasten(&mut self, doc: &DocId, at: Millis, ours: &VersionVector) {
+        let is_backing_off =
+            |timer: &Timer| timer.futile.as_ref().is_some_and(|futile| !ours.covers(&futile.0));
+        if self.timers.get(doc).is_some_and(|timer| timer.at > at && !is_backing_off(timer))
+            && let Some(timer) = self.remove(doc)
+        {
+            self.set(doc, Timer { at, ..timer });
+        }
+    }
+
     /// Delays a request while another link is being asked, but not beyond `longest` after the events went
     /// missing: of many peers that announce a document, perhaps only this one will send it.
     pub(crate) fn postpone(&mut self, doc: &DocId, until: Millis, longest: Millis) {
@@ -162,11 +198,19 @@ impl Requests {
 
     /// Queues a Want frame for the authors of these events.
     pub(crate) fn push(&mut self, doc: &DocId, missing: &[Span]) {
-        self.send.insert(doc.clone(), missing.iter().map(|span| span.replica).collect());
+        // A request afresh that has not left yet covers these events too.
+        if !self.send.get(doc).is_some_and(|want| want.is_afresh) {
+            let authors = missing.iter().map(|span| span.replica).collect();
+            self.push_want(doc, Want { authors, is_afresh: false });
+        }
+    }
+
+    pub(super) fn push_want(&mut self, doc: &DocId, want: Want) {
+        self.send.insert(doc.clone(), want);
         self.expect_from(doc, Expected::Peer);
     }
 
-    pub(super) fn next(&mut self) -> Option<(DocId, Vec<ReplicaId>)> {
+    pub(super) fn next(&mut self) -> Option<(DocId, Want)> {
         self.send.pop_first()
     }
 
@@ -221,7 +265,7 @@ impl Requests {
         // Progress only postpones requests, and the checker fires timers in every order anyway.
         self.progress_at = None;
         for timer in self.timers.values_mut() {
-            timer.expected = Expected::Nobody;
+            (timer.expected, timer.futile) = (Expected::Nobody, None);
         }
     }
 }
@@ -237,7 +281,14 @@ mod tests {
         let version = |seq| -> VersionVector { [(ReplicaId::from_u128(1), seq)].into_iter().collect() };
         requests.set(
             &doc,
-            Timer { at: 200_000, since: 0, tries: 5, announced: version(3), expected: Expected::Peer },
+            Timer {
+                at: 200_000,
+                since: 0,
+                tries: 5,
+                announced: version(3),
+                expected: Expected::Peer,
+                futile: None,
+            },
         );
         requests.schedule(&doc, 1_000, 200, &version(4), &version(2));
         assert_eq!(requests.deadline(), Some(200_000));
