@@ -28,6 +28,8 @@
 //! ```
 
 mod backlog;
+mod content;
+mod documents;
 mod ledger;
 mod line;
 mod mesh;
@@ -37,13 +39,17 @@ mod reconnect;
 use std::collections::BTreeSet;
 
 use crdt_core::testkit::situation::reach_if;
-use crdt_core::{Replicated, VersionVector, messages};
+use crdt_core::{VersionVector, messages};
 use crdt_sync::{DocId, Interest, Role, Traffic};
 
 use crate::rng::{Rng, mix};
 use crate::topology::distances;
 pub use crate::topology::{BadTopology, Topology};
 pub use backlog::{Backlog, CatchUp, catch_up};
+use content::Content;
+#[doc(hidden)]
+pub use documents::{Workload, run_documents};
+use ledger::Ledgers;
 pub use line::Line;
 pub use mesh::{Healing, self_heal};
 use net::{Crash, Hardware, Micros, Net, Spread};
@@ -196,6 +202,8 @@ pub enum Violation {
     Apart(usize, usize),
     /// After the last edit, a link took too long to know that it is in sync, or never fell silent.
     Unsettled(String),
+    /// A document of this node does not show what the writers of its events wrote.
+    Unfaithful(usize, DocId),
 }
 
 messages! { Violation {
@@ -204,6 +212,7 @@ messages! { Violation {
     Self::Lost(node) => "node {node} lost events that it had stored durably",
     Self::Apart(a, b) => "nodes {a} and {b} did not converge within {SETTLE_MS} ms without faults",
     Self::Unsettled(what) => "{what}",
+    Self::Unfaithful(node, doc) => "{doc} on node {node} does not show what the writers of its events wrote",
 } }
 
 /// Runs a simulation, and calls `progress` with the name of each stage as it begins.
@@ -219,59 +228,12 @@ pub fn run(plan: &Plan, progress: impl FnMut(&str)) -> Result<Report, Violation>
 /// # Errors
 /// Returns the first violation of a guarantee.
 pub fn run_over(plan: &Plan, line: Line, mut progress: impl FnMut(&str)) -> Result<Report, Violation> {
-    let mut run = Run::new(plan);
-    run.net.set_line(line);
-    let nodes = run.net.peers.len();
-    let links = run.net.wires.len();
-    progress("connect");
-    for wire in 0..links {
-        run.net.heal(wire);
-    }
-    run.pass(2_000)?;
-    run.choose_writers();
-    let (mut quiet, mut churn, mut killed, mut calm) = Default::default();
+    let report = Run::new(plan).all_stages(line, &mut progress)?;
     if plan.edits > 0 {
-        progress("warm up");
-        run.warm_up()?;
-        progress("quiet");
-        quiet = run.stage()?;
-        progress("churn");
-        churn = run.churn()?;
-        progress("killed");
-        for p in run.rng.sample(nodes, nodes * plan.kill_percent.min(100) / 100) {
-            run.net.stop(p);
-        }
-        run.choose_writers();
-        run.pass(2_000)?;
-        run.warm_up()?;
-        killed = run.stage()?;
-    }
-    progress("faults");
-    run.faults()?;
-    progress("settle");
-    let settled_ms = run.settle(10)?;
-    run.check()?;
-    if plan.edits > 0 {
-        progress("calm");
-        run.warm_up()?;
-        calm = run.stage()?;
-        run.check()?;
         progress("reconnect");
         reconnect::run(plan.seed)?;
     }
-    reach_if(run.net.traffic().events_again > 0, net::RECEIVED_TWICE);
-    let edits: u64 = run.net.truth.values().map(VersionVector::total).sum();
-    Ok(Report {
-        links,
-        quiet,
-        churn,
-        killed,
-        calm,
-        settled_ms,
-        edits,
-        lost: edits.saturating_sub(run.kept()),
-        inputs: run.net.handled,
-    })
+    Ok(report)
 }
 
 impl Plan {
@@ -302,8 +264,8 @@ impl Plan {
     }
 }
 
-struct Run<'a> {
-    net: Net,
+struct Run<'a, C: Content = Ledgers> {
+    net: Net<C>,
     rng: Rng,
     docs: Vec<DocId>,
     writers: Vec<usize>,
@@ -311,20 +273,81 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Creates the network of a plan. All links start down.
     fn new(plan: &'a Plan) -> Self {
-        Run::with_edges(plan, &plan.topology.edges(plan.nodes.max(2), plan.seed))
+        Run::with_content(plan, Ledgers)
+    }
+}
+
+impl<'a, C: Content> Run<'a, C> {
+    /// Creates the network of a plan. All links start down.
+    fn with_content(plan: &'a Plan, content: C) -> Self {
+        Run::with_edges(plan, content, &plan.topology.edges(plan.nodes.max(2), plan.seed))
     }
 
-    fn with_edges(plan: &'a Plan, edges: &[(usize, usize)]) -> Self {
+    fn with_edges(plan: &'a Plan, content: C, edges: &[(usize, usize)]) -> Self {
         let mut rng = Rng::new(plan.seed);
         let nodes = plan.nodes.max(2);
         let docs: Vec<DocId> =
             (0..plan.docs.max(1)).filter_map(|i| format!("doc-{i}").parse().ok()).collect();
         let interests = plan.interests(nodes, &docs);
         let configs = interests.into_iter().map(|interest| net::config(Role::Daemon, interest)).collect();
-        let net = Net::new(configs, edges, plan.hardware(), &mut rng);
+        let net = Net::new(content, configs, edges, plan.hardware(), &mut rng);
         Run { net, rng, docs, writers: Vec::new(), plan }
+    }
+
+    /// Runs all stages but the last, which has a network of its own.
+    fn all_stages(mut self, line: Line, progress: &mut dyn FnMut(&str)) -> Result<Report, Violation> {
+        let plan = self.plan;
+        self.net.set_line(line);
+        let nodes = self.net.peers.len();
+        let links = self.net.wires.len();
+        progress("connect");
+        for wire in 0..links {
+            self.net.heal(wire);
+        }
+        self.pass(2_000)?;
+        self.choose_writers();
+        let (mut quiet, mut churn, mut killed, mut calm) = Default::default();
+        if plan.edits > 0 {
+            progress("warm up");
+            self.warm_up()?;
+            progress("quiet");
+            quiet = self.stage()?;
+            progress("churn");
+            churn = self.churn()?;
+            progress("killed");
+            for p in self.rng.sample(nodes, nodes * plan.kill_percent.min(100) / 100) {
+                self.net.stop(p);
+            }
+            self.choose_writers();
+            self.pass(2_000)?;
+            self.warm_up()?;
+            killed = self.stage()?;
+        }
+        progress("faults");
+        self.faults()?;
+        progress("settle");
+        let settled_ms = self.settle(10)?;
+        self.check()?;
+        if plan.edits > 0 {
+            progress("calm");
+            self.warm_up()?;
+            calm = self.stage()?;
+            self.check()?;
+        }
+        reach_if(self.net.traffic().events_again > 0, net::RECEIVED_TWICE);
+        let edits: u64 = self.net.truth.values().map(VersionVector::total).sum();
+        Ok(Report {
+            links,
+            quiet,
+            churn,
+            killed,
+            calm,
+            settled_ms,
+            edits,
+            lost: edits.saturating_sub(self.kept()),
+            inputs: self.net.handled,
+        })
     }
 
     fn pass(&mut self, ms: u64) -> Result<(), Violation> {
@@ -401,6 +424,7 @@ impl<'a> Run<'a> {
                 turn += 1;
                 self.pass(self.plan.every_ms.clamp(1, 1_000))?;
             }
+            self.check_content(turn % self.net.peers.len())?;
         }
         down.into_iter().flatten().for_each(|wire| self.net.heal(wire));
         self.settle(1_000)?;
@@ -462,6 +486,8 @@ impl<'a> Run<'a> {
                 living.get(writer).into_iter().for_each(|p| self.edit(*p, false));
             }
             let p = living.get(self.rng.below(living.len())).copied().unwrap_or_default();
+            // Convergence could later cover up a state that never existed.
+            self.check_content(p)?;
             self.fault(p, &mut down);
             let ms = self.rng.below(400) as u64;
             self.pass(ms)?;
@@ -527,7 +553,7 @@ impl<'a> Run<'a> {
     }
 
     fn version(&self, p: usize, doc: &DocId) -> VersionVector {
-        self.net.peers[p].node.doc(doc).map(|d| d.version().clone()).unwrap_or_default()
+        self.net.peers[p].node.version(doc).cloned().unwrap_or_default()
     }
 
     /// Returns two linked nodes whose versions differ, if there are any.
@@ -536,15 +562,16 @@ impl<'a> Run<'a> {
         let differ = |[a, b]: &[usize; 2]| {
             let node = |p: usize| &self.net.peers[p].node;
             self.docs.iter().filter(|doc| self.net.carries(*a, doc) && self.net.carries(*b, doc)).any(|doc| {
-                let version = |p: usize| node(p).doc(doc).map(Replicated::version).filter(|v| !v.is_empty());
+                let version = |p: usize| node(p).version(doc).filter(|v| !v.is_empty());
                 version(*a) != version(*b)
             })
         };
         ends.into_iter().find(differ).map(|[a, b]| (a, b))
     }
 
-    /// Checks that no live node has events that nobody wrote, or lacks events that it stored durably.
-    fn check(&self) -> Result<(), Violation> {
+    /// Checks that no live node has events that nobody wrote, lacks events that it stored durably, or shows something
+    /// other than what was written.
+    fn check(&mut self) -> Result<(), Violation> {
         let nothing = VersionVector::new();
         for p in self.living() {
             for doc in &self.docs {
@@ -555,6 +582,16 @@ impl<'a> Run<'a> {
                 if !version.covers(self.net.peers[p].disk.get(doc).unwrap_or(&nothing)) {
                     return Err(Violation::Lost(p));
                 }
+            }
+            self.check_content(p)?;
+        }
+        Ok(())
+    }
+
+    fn check_content(&mut self, p: usize) -> Result<(), Violation> {
+        for doc in &self.docs {
+            if !self.net.is_faithful(p, doc) {
+                return Err(Violation::Unfaithful(p, doc.clone()));
             }
         }
         Ok(())
@@ -618,8 +655,13 @@ mod tests {
     #[test]
     fn losing_durable_events_is_a_violation() {
         let (plan, mut rng, doc) = (Plan::default(), Rng::new(1), "d".parse::<DocId>().unwrap());
-        let net =
-            Net::new(vec![net::config(Role::Daemon, Interest::everything())], &[], plan.hardware(), &mut rng);
+        let net = Net::new(
+            Ledgers,
+            vec![net::config(Role::Daemon, Interest::everything())],
+            &[],
+            plan.hardware(),
+            &mut rng,
+        );
         let mut run = Run { net, rng, docs: vec![doc], writers: vec![0], plan: &plan };
         run.edit(0, false);
         run.pass(100).unwrap();

@@ -13,13 +13,16 @@ mod mesh;
 mod net;
 mod network;
 mod protocol;
+mod relays;
 mod runs;
 mod slow_lines;
 #[path = "../support/mod.rs"]
 mod support;
+mod topologies;
 mod toy;
 mod transactions;
 mod typed;
+mod workload;
 mod yjs;
 mod yjs_view;
 

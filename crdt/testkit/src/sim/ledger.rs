@@ -1,16 +1,17 @@
-//! The document type of the simulator. An event's content is derived from its dot, which exposes invented
+//! The default document type of the simulator. An event's content is derived from its dot, which exposes invented
 //! content. Each event depends on an earlier one, so that the order of delivery matters.
 
 use std::collections::BTreeMap;
 
 use crdt_core::codec::Reader;
 use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
-use crdt_sync::{Document, Kind};
+use crdt_sync::{DocId, Document, Kind, Millis};
 
+use super::content::{Content, Read};
 use super::mix;
 
 /// The kind of a ledger. No real document uses it.
-pub(super) const LEDGER: Kind = Kind(200);
+const LEDGER: Kind = Kind(200);
 
 #[derive(Clone, Debug)]
 pub(super) struct Ledger {
@@ -30,10 +31,9 @@ fn content(dot: Dot) -> [u8; 4] {
 
 impl Ledger {
     /// Writes an event that depends on the most recently seen one.
-    pub(super) fn write(&mut self) -> Dot {
+    fn write(&mut self) {
         let dot = Dot::new(self.author, self.version.get(self.author) + 1);
         self.push(dot, self.newest);
-        dot
     }
 
     fn push(&mut self, dot: Dot, after: Option<Dot>) {
@@ -43,7 +43,7 @@ impl Ledger {
     }
 
     /// Returns the ledger after a restart from a disk that holds `version`. New events are written as `author`.
-    pub(super) fn restored(&self, author: ReplicaId, version: &VersionVector) -> Self {
+    fn restored(&self, author: ReplicaId, version: &VersionVector) -> Self {
         let mut events = self.events.clone();
         for (replica, list) in &mut events {
             list.truncate(usize::try_from(version.get(*replica)).unwrap_or(usize::MAX));
@@ -56,6 +56,27 @@ impl Ledger {
     fn after(&self, dot: Dot) -> Option<Dot> {
         let at = usize::try_from(dot.seq).ok()?.checked_sub(1)?;
         self.events.get(&dot.replica)?.get(at).copied().flatten()
+    }
+}
+
+/// The content of a network whose documents are all ledgers. Their disks need no memory, because a ledger can return to
+/// any earlier version.
+#[derive(Debug)]
+pub(super) struct Ledgers;
+
+impl Content for Ledgers {
+    type Doc = Ledger;
+
+    fn kind(&self, _: &DocId) -> Kind {
+        LEDGER
+    }
+
+    fn write(&mut self, _: &DocId, doc: &mut Ledger, _: ReplicaId, _: Millis) {
+        doc.write();
+    }
+
+    fn read(&self, Read { writer, name, version, author, .. }: Read<'_, Ledger>) -> Option<Ledger> {
+        Some(writer.doc(name)?.restored(author, version))
     }
 }
 

@@ -6,7 +6,7 @@ use crdt_sync::LinkId;
 use crdt_sync::internal::mesh::{Action, Mesh, Origin};
 
 use super::net::Crash;
-use super::{Plan, Run, SETTLE_MS, Violation};
+use super::{Ledgers, Plan, Run, SETTLE_MS, Violation};
 
 /// The node that all others are configured to dial. The address of a node is its number.
 const SEED: usize = 0;
@@ -98,7 +98,7 @@ struct World<'a> {
 
 impl<'a> World<'a> {
     fn new(plan: &'a Plan) -> Self {
-        let run = Run::with_edges(plan, &[]);
+        let run = Run::with_edges(plan, Ledgers, &[]);
         let members = run.living().into_iter().map(|node| Member::new(&run, node)).collect();
         World {
             run,

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
 use crdt_core::testkit::situation::reach_if;
 use crdt_core::{Dot, ReplicaId, Replicated, VersionVector};
-use crdt_sync::{Config, DocId, Input, Interest, LinkId, Millis, Node, Output, Role, Traffic};
+use crdt_sync::{Config, DocId, Document, Input, Interest, LinkId, Millis, Node, Output, Role, Traffic};
 
-use super::ledger::{LEDGER, Ledger};
+use super::content::{Content, Read};
+use super::ledger::Ledgers;
 use super::{Line, Rng, Violation};
 
 /// Microseconds of virtual time.
@@ -25,8 +26,8 @@ pub(super) const DELIVERED_LATE: &str = "a stalled link delivered its messages l
 pub(super) const RECEIVED_TWICE: &str = "a node received an event twice";
 
 #[derive(Debug)]
-pub(super) struct Peer {
-    pub(super) node: Node<Ledger>,
+pub(super) struct Peer<D> {
+    pub(super) node: Node<D>,
     pub(super) alive: bool,
     pub(super) wires: Vec<usize>,
     /// The versions that are durable on the disk.
@@ -93,6 +94,8 @@ enum Event {
     Take { processor: usize },
     Wake { peer: usize, life: u64 },
     Fsync { peer: usize, life: u64 },
+    Load { peer: usize, life: u64, doc: DocId },
+    FinishOffloaded { peer: usize, life: u64 },
 }
 
 /// How an edit has spread.
@@ -115,9 +118,10 @@ pub(super) enum Crash {
 }
 
 #[derive(Debug)]
-pub(super) struct Net {
+pub(super) struct Net<C: Content = Ledgers> {
     pub(super) now: Micros,
-    pub(super) peers: Vec<Peer>,
+    pub(super) peers: Vec<Peer<C::Doc>>,
+    content: C,
     pub(super) wires: Vec<Wire>,
     hardware: Hardware,
     line: Line,
@@ -142,22 +146,23 @@ pub(super) fn config(role: Role, interest: Interest) -> Config {
     Config { have_interval: HAVE_INTERVAL, interest, ..Config::new(ReplicaId::MIN, "", role) }
 }
 
-fn new_node(peer: usize, life: u64, config: Config) -> Node<Ledger> {
+fn new_node<D: Document>(peer: usize, life: u64, config: Config) -> Node<D> {
     Node::new(Config { id: id(peer, life), ..config }, peer as u64 ^ (life << 32))
 }
 
-impl Net {
+impl<C: Content> Net<C> {
     /// Creates one node for each configuration, and the given links. All links start down.
     pub(super) fn new(
+        mut content: C,
         configs: Vec<Config>,
         edges: &[(usize, usize)],
         hardware: Hardware,
         rng: &mut Rng,
     ) -> Self {
         let n = configs.len();
-        let peers: Vec<Peer> = (configs.into_iter().enumerate())
+        let peers: Vec<_> = (configs.into_iter().enumerate())
             .map(|(i, config)| Peer {
-                node: new_node(i, 0, config),
+                node: new_node(i, 0, content.configure(config)),
                 alive: true,
                 wires: vec![],
                 disk: BTreeMap::new(),
@@ -171,6 +176,7 @@ impl Net {
         let mut net = Net {
             now: 0,
             peers,
+            content,
             wires: Vec::with_capacity(edges.len()),
             processors: (0..if hardware.processors == 0 { n } else { hardware.processors })
                 .map(|_| Processor::default())
@@ -295,7 +301,7 @@ impl Net {
         peer.alive = true;
         peer.syncing = false;
         peer.wake_at = None;
-        let has_saved = |(name, doc): (&DocId, &Ledger)| {
+        let has_saved = |(name, doc): (&DocId, &C::Doc)| {
             doc.version().is_empty() || peer.disk.get(name).is_some_and(|saved| saved.covers(doc.version()))
         };
         reach_if(!peer.node.docs().all(has_saved), CRASHED_UNSAVED);
@@ -304,15 +310,17 @@ impl Net {
             peer.disk = peer.backup.clone();
         }
         let own = peer.node.config().id;
-        let is_behind = |(name, doc): (&DocId, &Ledger)| {
+        let is_behind = |(name, doc): (&DocId, &C::Doc)| {
             peer.disk.get(name).map_or(0, |saved| saved.get(own)) < doc.version().get(own)
         };
         reach_if(peer.node.docs().any(is_behind), LOST_OWN_EDITS);
         let config = peer.node.config().clone();
         let old = std::mem::replace(&mut peer.node, new_node(p, peer.life, config));
+        self.content.truncate(p, &|name| peer.disk.get(name).cloned().unwrap_or_default());
         for (name, version) in &peer.disk {
-            if let Some(doc) = old.doc(name) {
-                peer.node.load(name.clone(), doc.restored(id(p, peer.life), version));
+            let request = Read { peer: p, writer: &old, name, version, author: id(p, peer.life) };
+            if let Some(doc) = self.content.read(request) {
+                peer.node.load(name.clone(), doc);
             }
         }
         for w in self.peers[p].wires.clone() {
@@ -325,18 +333,45 @@ impl Net {
         self.peers[p].backup = self.peers[p].disk.clone();
     }
 
-    /// Writes one event, and tracks its spread if `follow` is set.
+    /// Makes one edit, and tracks its spread if `follow` is set.
     pub(super) fn edit(&mut self, p: usize, doc: &DocId, follow: bool) {
-        let now = self.now / 1_000;
-        let Ok(dot) = self.peers[p].node.edit(now, doc, LEDGER, Ledger::write) else { return };
-        self.truth.entry(doc.clone()).or_default().advance(dot.replica, dot.seq);
-        if follow {
+        if !self.peers[p].node.ensure(doc) {
+            // The edit is left out, but the document comes back for later ones.
+            return self.drain(p);
+        }
+        let (now, kind, author) = (self.now / 1_000, self.content.kind(doc), id(p, self.peers[p].life));
+        let written = self.peers[p].node.edit(now, doc, kind, |edited| {
+            let before = edited.version().clone();
+            self.content.write(doc, edited, author, now);
+            let new_spans = edited.version().since(&before);
+            Vec::from_iter(new_spans.map(|span| Dot::new(span.replica, span.to)))
+        });
+        let last_events = written.unwrap_or_default();
+        for dot in &last_events {
+            self.truth.entry(doc.clone()).or_default().advance(dot.replica, dot.seq);
+        }
+        if follow && let Some(&dot) = last_events.first() {
             let mut reached = vec![None; self.peers.len()];
             reached[p] = Some((self.now, 0));
             self.tracked.insert((doc.clone(), dot), self.spreads.len());
             self.spreads.push(Spread { doc: doc.clone(), origin: p, at: self.now, reached });
         }
         self.drain(p);
+    }
+
+    /// Whether a node's document shows what the writers of its events wrote.
+    pub(super) fn is_faithful(&mut self, p: usize, name: &DocId) -> bool {
+        if let Some(doc) = self.peers[p].node.doc(name) {
+            return self.content.is_faithful(name, doc);
+        }
+        self.read(p, name).is_none_or(|doc| self.content.is_faithful(name, &doc))
+    }
+
+    /// Reads a document from the disk of a running node.
+    fn read(&self, p: usize, name: &DocId) -> Option<C::Doc> {
+        let peer = &self.peers[p];
+        let (version, author) = (peer.disk.get(name)?, id(p, peer.life));
+        self.content.read(Read { peer: p, writer: &peer.node, name, version, author })
     }
 
     /// Adds to the documents that a node wants.
@@ -361,10 +396,17 @@ impl Net {
 
     /// Handles all pending outputs of a node.
     fn drain(&mut self, p: usize) {
+        // A load, and the work of another thread, take long enough for other messages to arrive meanwhile.
+        let (life, later) = (self.peers[p].life, self.now + self.hardware.fsync / 4);
         while let Some(output) = self.peers[p].node.poll_output() {
             match output {
                 Output::Ready { link } => self.schedule_send(p, (link.0 / GENERATIONS) as usize),
-                Output::Store { .. } => self.schedule_fsync(p),
+                Output::Store { doc, delta, .. } => {
+                    self.content.store(p, &doc, delta);
+                    self.schedule_fsync(p);
+                }
+                Output::Load { doc } => self.at(later, Event::Load { peer: p, life, doc }),
+                Output::Aside { .. } => self.at(later, Event::FinishOffloaded { peer: p, life }),
                 Output::Changed { doc, novel, from: Some(link), .. } if !self.tracked.is_empty() => {
                     let wire = (link.0 / GENERATIONS) as usize;
                     for span in novel {
@@ -374,7 +416,9 @@ impl Net {
                     }
                 }
                 Output::Close { reason, .. } => self.faults.push(format!("node {p} closes a link: {reason}")),
-                Output::Refused { reason, .. } => self.faults.push(format!("node {p} refuses: {reason}")),
+                Output::Refused { doc, reason, .. } => {
+                    self.faults.push(format!("node {p} refuses {doc}: {reason}"))
+                }
                 _ => {}
             }
         }
@@ -483,12 +527,36 @@ impl Net {
                     self.give(peer, Input::Wake);
                 }
             }
-            Event::Fsync { peer, life } => {
-                if self.peers[peer].life == life && self.peers[peer].alive {
-                    self.fsync(peer);
-                }
+            Event::Fsync { peer, life } if self.is_running(peer, life) => self.fsync(peer),
+            Event::Load { peer, life, doc } if self.is_running(peer, life) => self.load(peer, &doc),
+            Event::FinishOffloaded { peer, life } if self.is_running(peer, life) => {
+                self.finish_offloaded(peer)
             }
+            Event::Fsync { .. } | Event::Load { .. } | Event::FinishOffloaded { .. } => {}
         }
+    }
+
+    /// Whether a node has neither stopped nor restarted since it began this life.
+    fn is_running(&self, p: usize, life: u64) -> bool {
+        self.peers[p].life == life && self.peers[p].alive
+    }
+
+    fn load(&mut self, p: usize, name: &DocId) {
+        let Some(doc) = self.read(p, name) else {
+            return self.faults.push(format!("node {p} cannot read {name} from its disk"));
+        };
+        let bytes = doc.delta_since(&VersionVector::new()).body.len();
+        self.peers[p].node.loaded(self.now / 1_000, name, Some((doc, bytes)));
+        self.drain(p);
+    }
+
+    fn finish_offloaded(&mut self, p: usize) {
+        let node = &mut self.peers[p].node;
+        if let Some(mut offloaded) = node.next_offloaded() {
+            offloaded.work();
+            node.give_back(self.now / 1_000, offloaded);
+        }
+        self.drain(p);
     }
 
     /// Lets a processor handle the oldest message in its inbox.
@@ -512,7 +580,7 @@ impl Net {
         let peer = &mut self.peers[p];
         peer.syncing = false;
         let durable_docs: Vec<(DocId, VersionVector)> =
-            peer.node.docs().map(|(id, doc)| (id.clone(), doc.version().clone())).collect();
+            peer.node.versions().map(|(id, _, version)| (id.clone(), version.clone())).collect();
         for (doc, version) in durable_docs {
             let held = self.peers[p].disk.entry(doc.clone()).or_default();
             if *held != version {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crdt_core::VersionVector;
 use crdt_sync::{Config, DocId, Interest, Role};
 
+use super::ledger::Ledgers;
 use super::net::{self, Crash, Hardware, Net};
 use super::{Rng, Violation};
 
@@ -154,7 +155,7 @@ impl<'a> Run<'a> {
             service: 20,
             fsync: scenario.fsync_ms * 1_000,
         };
-        let net = Net::new(configs, &edges, hardware, &mut rng);
+        let net = Net::new(Ledgers, configs, &edges, hardware, &mut rng);
         Run { scenario, net, rng, shared, other: "other".parse().ok(), brought: BTreeMap::new() }
     }
 
