@@ -118,6 +118,20 @@ tests:
               summary: a has damaged documents
               description: No peer has repaired them. `sync-daemon status` lists them.
 
+  - name: DocumentsStuck
+    interval: 1m
+    input_series:
+      - { series: 'sync_daemon_documents_stuck{instance="a"}', values: 0 1x9 }
+    alert_rule_test:
+      - { alertname: SyncDaemonDocumentsStuck, eval_time: 5m }
+      - alertname: SyncDaemonDocumentsStuck
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: Some documents of a do not sync
+              description: It or a linked daemon refuses their edits. `sync-daemon status` names them, with the cause.
+
   - name: DiskFilling, where little space is left
     interval: 1m
     input_series:

@@ -119,6 +119,14 @@ groups:
           summary: "{{ $labels.peer }} is behind {{ $labels.instance }}"
           description: The oldest edit that it has not confirmed is {{ $value | humanizeDuration }} old.
 
+      - alert: SyncDaemonDocumentsStuck
+        expr: sync_daemon_documents_stuck > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Some documents of {{ $labels.instance }} do not sync"
+          description: It or a linked daemon refuses their edits. `sync-daemon status` names them, with the cause.
+
       - alert: SyncDaemonWebhookBehind
         expr: sync_daemon_webhook_backlog_age_seconds > 15 * 60
         labels: { severity: warning }

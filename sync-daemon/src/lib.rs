@@ -65,7 +65,7 @@ pub use sync_daemon_engine::internal::peers::ReconfigureError;
 pub use sync_daemon_engine::internal::quota::{Quota, QuotaScope};
 pub use sync_daemon_engine::internal::status::{
     BusStatus, DeviceStatus, DocStatus, FleetStatus, LinkStatus, MemberStatus, PeerStatus, Phase, Progress,
-    Status,
+    Status, StuckDocument,
 };
 pub use sync_daemon_engine::internal::store_handle::DroppedEdits;
 pub use sync_daemon_engine::internal::write_concern::{Outcome, WriteConcern};

@@ -63,7 +63,8 @@ pub enum Event {
     },
     /// A delta from a peer was rejected, and the document is unchanged. Other documents are not affected. If
     /// the cause is that this peer was offline for too long, `Peer::rebase` recovers
-    /// its edits. Reported once for each link and document.
+    /// its edits. Reported once for each link and document, unless the document has synced in between: a daemon
+    /// keeps asking another daemon for it.
     ///
     /// It is also reported when a daemon does not accept this peer's edits, because of a quota, their authors or
     /// their timestamps. The edits stay here, and are sent again when the daemon can take them. The refusal of an

@@ -4,6 +4,7 @@ mod devices;
 mod fleet;
 mod members;
 mod peers;
+mod stuck;
 
 use crdt::doc::AnyDoc;
 use crdt::internal::sorted::{SortedMap, SortedSet};
@@ -23,6 +24,8 @@ pub use fleet::{BusStatus, FleetStatus};
 pub use members::MemberStatus;
 pub use peers::PeerStatus;
 pub(crate) use peers::Reached;
+use stuck::MAX_STUCK;
+pub use stuck::StuckDocument;
 
 /// How many documents are listed by default. Their versions may have to be read from disk while others wait.
 pub const DEFAULT_LISTED: usize = 1_000;
@@ -70,6 +73,12 @@ pub struct Status {
     /// Up to 100 documents that this peer keeps, although a linked one has deleted an unrelated document of that name.
     #[serde(default)]
     pub deletion_conflicts: Vec<String>,
+    /// Up to 100 documents that do not sync with a linked daemon. [`LinkStatus::stuck`] counts all of them.
+    #[serde(default)]
+    pub stuck: Vec<StuckDocument>,
+    /// How often it has refused a delta of another daemon since it started.
+    #[serde(default)]
+    pub refused_deltas: u64,
     /// How many copies of deleted documents it keeps, because they have edits that the deleter had not seen.
     #[serde(default)]
     pub dropped_copies: usize,
@@ -264,7 +273,7 @@ pub struct LinkStatus {
     pub device: Option<String>,
     /// Between daemons, the events that the peer has not confirmed. Otherwise, those that have not been sent to it.
     pub behind: u64,
-    /// Whether the two are still exchanging what differed when they linked.
+    /// Whether the two are still exchanging what differed when they linked, or a document is stuck.
     #[serde(default)]
     pub catching_up: bool,
     /// Between daemons, the age of the oldest of these events, in milliseconds. Otherwise 0.
@@ -273,6 +282,9 @@ pub struct LinkStatus {
     /// How many documents the peer has been offered and cannot read until it is upgraded, because they have moves.
     #[serde(default)]
     pub unreadable: usize,
+    /// How many documents are [stuck](Status::stuck) on the link.
+    #[serde(default)]
+    pub stuck: usize,
     /// Traffic on the link. For a link to a daemon, the bytes are those of [`Status::link_bytes_in`].
     pub traffic: Traffic,
     /// Identifies the link when the reports of all lanes are combined.
@@ -327,6 +339,7 @@ impl Status {
                 known.catching_up |= link.catching_up;
                 known.lag_ms = known.lag_ms.max(link.lag_ms);
                 known.unreadable += link.unreadable;
+                known.stuck += link.stuck;
                 known.traffic += link.traffic;
             }
             link.link == known.link
@@ -342,6 +355,9 @@ impl Status {
         self.unreached += other.unreached;
         self.deletion_conflicts.extend(other.deletion_conflicts);
         self.deletion_conflicts.truncate(MAX_CONFLICTS);
+        self.stuck.extend(other.stuck);
+        self.stuck.truncate(MAX_STUCK);
+        self.refused_deltas += other.refused_deltas;
         self.early.extend(other.early);
         self.early.truncate(DEFAULT_LISTED);
         self.docs.extend(other.docs);
@@ -438,6 +454,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         catching_up: !node.has_caught_up(link),
         lag_ms: 0,
         unreadable: node.unreadable_by(link).count(),
+        stuck: 0,
         traffic: *traffic,
         link: link.0,
     });
@@ -466,6 +483,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         copies: Vec::new(),
         withheld: Vec::new(),
         deletion_conflicts: deletion_conflicts(node),
+        stuck: Vec::new(),
+        refused_deltas: node.refused_deltas(),
         dropped_copies: 0,
         dropped_documents: Vec::new(),
         early: Vec::new(),

@@ -153,6 +153,7 @@ impl Survey {
         status.links.retain(|link| link.role == "daemon" && within.is_empty());
         status.members.retain(|_| within.is_empty());
         status.mesh.clear();
+        status.stuck.retain(|stuck| stuck.doc.parse().is_ok_and(|doc| scope.includes(&doc)));
         let carried = interest(&status.prefixes, &status.names);
         if !scope.includes_all(&carried) {
             let synced = scope.meet(&carried);

@@ -57,6 +57,7 @@ mod slow_lines;
 mod sockets;
 mod stars;
 mod streams;
+mod stuck;
 #[path = "../support/mod.rs"]
 mod support;
 mod transfer;

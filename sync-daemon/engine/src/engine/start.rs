@@ -233,6 +233,7 @@ impl Launch {
             let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 node.skip_idle_digests(IDLE_ROUNDS);
+                node.keep_retrying();
                 if settings.role == Role::Daemon || storage.is_some() {
                     node.keep_dropped();
                 }

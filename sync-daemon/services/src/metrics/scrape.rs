@@ -207,6 +207,10 @@ impl Scrape {
             |role| (labels([("role", role)]), of(role).map(|link| link.behind).max().unwrap_or_default());
         let help = "Events that the linked peer furthest behind does not have yet";
         self.gauges("link_behind_events_max", help, ["daemon", "client"].map(most));
+        let help = "Documents that do not sync with a linked daemon, counted once for each link";
+        self.gauge("documents_stuck", help, of("daemon").map(|link| link.stuck as u64).sum());
+        let help = "Deltas of other daemons that were refused";
+        self.0.register("deltas_refused", help, ConstCounter::new(status.refused_deltas));
         let clients =
             status.clients.iter().map(|(protocol, n)| (labels([("protocol", protocol)]), *n as u64));
         self.gauges("clients", "Connected clients", clients);

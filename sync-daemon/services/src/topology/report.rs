@@ -115,6 +115,7 @@ async fn problem(store: &StoreHandle, status: &Status) -> Result<Option<String>,
         (store.is_bus_down(), "the bus is unavailable, so edits from other members arrive late"),
         (!store.quarantined().is_empty(), "some documents are damaged and in quarantine"),
         (!status.early.is_empty(), "edits are held back because a clock is wrong"),
+        (!status.stuck.is_empty(), "some documents do not sync with a linked daemon"),
     ];
     Ok(problems.into_iter().find_map(|(applies, problem)| applies.then(|| problem.to_owned())))
 }

@@ -128,6 +128,7 @@ impl Driver {
             status.documents = self.document_count.of(&self.node);
         }
         self.lag.report(&self.connections, &mut status);
+        status.add_stuck(&self.node, prefix);
         status
     }
 }

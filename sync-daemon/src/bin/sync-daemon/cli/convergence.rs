@@ -5,7 +5,7 @@ mod route;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
-use sync_daemon::{LinkStatus, MemberStatus, PeerStatus, Status};
+use sync_daemon::{LinkStatus, MemberStatus, PeerStatus, Status, StuckDocument};
 use sync_daemon_engine::internal::status::DEFAULT_LISTED;
 use sync_daemon_services::internal::devices::Comparison;
 
@@ -215,6 +215,11 @@ impl Survey {
                 let count = status.quarantined.len();
                 self.problems
                     .push(format!("{name}: damage in quarantine ({count} reported), such as {first}"));
+            }
+            if let Some(StuckDocument { doc, peer, cause, .. }) = status.stuck.first() {
+                let count = status.stuck.len();
+                self.problems
+                    .push(format!("{name}: {doc} does not sync with {peer} ({count} reported): {cause}"));
             }
         }
     }

@@ -133,6 +133,14 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     for what in &status.quarantined {
         outln!("quarantined: {what}")?;
     }
+    for stuck in &status.stuck {
+        outln!("stuck: {} does not sync with {}: {}", stuck.doc, stuck.peer, stuck.cause)?;
+    }
+    let unlisted =
+        status.links.iter().map(|link| link.stuck).sum::<usize>().saturating_sub(status.stuck.len());
+    if unlisted > 0 {
+        outln!("stuck: {unlisted} more")?;
+    }
     for what in &status.early {
         outln!("delayed by clock skew until the daemon's clock catches up: {what}")?;
     }

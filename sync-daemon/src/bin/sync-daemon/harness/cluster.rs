@@ -30,6 +30,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The name of a daemon's log file, in its directory.
 const LOG: &str = "log";
+/// The words with which a daemon logs a refused delta.
+const REFUSAL: &str = "cannot sync a document";
 /// The file extension of the directory that has a backup of a daemon's store.
 const BACKUP: &str = "backup";
 
@@ -61,6 +63,8 @@ pub(crate) struct Member {
     child: Option<Child>,
     /// Traffic of its earlier processes, as last reported before they ended.
     past_traffic: Traffic,
+    /// The same for the deltas of other daemons that it has refused.
+    past_refusals: u64,
 }
 
 impl Member {
@@ -144,6 +148,7 @@ impl Cluster {
                 clock: clocks.iter().cycle().nth(i).copied(),
                 child: None,
                 past_traffic: Traffic::default(),
+                past_refusals: 0,
             });
         }
         for &(a, b) in edges {
@@ -235,6 +240,7 @@ impl Cluster {
         self.members[i].check_running()?;
         if let Ok(status) = self.status(i).await {
             self.members[i].past_traffic += status.daemon_traffic;
+            self.members[i].past_refusals += status.refused_deltas;
         }
         match self.members[i].child.take() {
             Some(mut child) => Ok(child.kill().await?),
@@ -326,6 +332,28 @@ impl Cluster {
             }
         }
         Ok(all)
+    }
+
+    /// Describes each daemon that has refused a delta of another, in any of its processes. All of them are honest, so that
+    /// is a fault even if the edits have arrived by another path.
+    pub(crate) async fn refusals(&self) -> anyhow::Result<Vec<String>> {
+        let mut found = Vec::new();
+        for (i, member) in self.members.iter().enumerate() {
+            let mut count = member.past_refusals;
+            if self.is_alive(i) {
+                count += self.status(i).await?.refused_deltas;
+            }
+            if count > 0 {
+                let log = std::fs::read_to_string(member.dir.join(LOG)).unwrap_or_default();
+                let logged =
+                    log.lines().rfind(|line| line.contains(REFUSAL)).unwrap_or("its log has no cause");
+                found.push(format!(
+                    "{} has refused deltas of other daemons ({count} in all): {logged}",
+                    member.name
+                ));
+            }
+        }
+        Ok(found)
     }
 
     /// The last errors in the daemons' logs, to help find out why something went wrong.
@@ -456,6 +484,7 @@ mod tests {
             clock: None,
             child: Some(child),
             past_traffic: Traffic::default(),
+            past_refusals: 0,
         };
         let mut cluster =
             Cluster { members: vec![member], edges: Vec::new(), servers: None, options: &[], faketime: None };

@@ -41,6 +41,8 @@ const CONVERGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long an author waits for the edits that its next transaction depends on. If a fault delays them
 /// longer, the replay resumes in a later step.
 const DEPENDENCY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a wait for convergence names the daemons that still differ.
+const REPORT_LAG_AFTER: Duration = Duration::from_secs(2);
 /// The maximum number of warm-up rounds before single edits are measured.
 const MAX_WARMUP_ROUNDS: usize = 10;
 /// How long a single edit may take to reach all nodes.
@@ -104,6 +106,8 @@ pub(crate) struct DemoArgs {
 /// The state that the script shares with the task that draws the live view.
 struct ViewState {
     phase: String,
+    /// The daemons for which the demo has been waiting for a while.
+    lag: Option<String>,
     alive: Vec<bool>,
     links: Vec<(usize, usize, bool)>,
 }
@@ -249,6 +253,7 @@ impl Demo {
         }
         let view_state = ViewState {
             phase: "starting".into(),
+            lag: None,
             alive: vec![true; nodes],
             links: edges.iter().map(|(a, b)| (*a, *b, true)).collect(),
         };
@@ -309,6 +314,7 @@ impl Demo {
                         received: known.clone(),
                         total: written,
                         phase: view_state.phase.clone(),
+                        lag: view_state.lag.clone(),
                         rate,
                     });
                 }
@@ -322,6 +328,7 @@ impl Demo {
     fn phase(&self, phase: &str) {
         let mut view_state = self.view_state.lock().unwrap_or_else(PoisonError::into_inner);
         view_state.phase = phase.to_owned();
+        view_state.lag = None;
         view_state.alive = (0..self.cluster.members.len()).map(|node| self.cluster.is_alive(node)).collect();
         view_state.links = self.cluster.edges.iter().map(|edge| (edge.a, edge.b, edge.is_up())).collect();
         view_state.links.extend(self.learned_links.iter().map(|(a, b)| (*a, *b, true)));
@@ -512,8 +519,16 @@ impl Demo {
         let target = lock(&self.record).written.clone();
         // A mesh shows that it converges without its dead members.
         let is_awaited = |node: &usize| !self.is_mesh || self.cluster.is_alive(*node);
-        let nodes = (0..self.cluster.members.len()).filter(is_awaited);
-        until_known(&self.record, nodes.collect(), &target, within).await.is_some()
+        let nodes = Vec::from_iter((0..self.cluster.members.len()).filter(is_awaited));
+        let started = Instant::now();
+        let mut has_arrived = false;
+        while !has_arrived && started.elapsed() < within {
+            let patience = REPORT_LAG_AFTER.min(within.saturating_sub(started.elapsed()));
+            has_arrived = until_known(&self.record, nodes.clone(), &target, patience).await.is_some();
+            let lag = (!has_arrived).then(|| self.describe_lag());
+            self.view_state.lock().unwrap_or_else(PoisonError::into_inner).lag = lag;
+        }
+        has_arrived
     }
 
     fn describe_lag(&self) -> String {
@@ -584,6 +599,7 @@ impl Demo {
             ));
         }
         self.compare(votes).await;
+        self.failures.extend(self.cluster.refusals().await?);
         let mut catch_ups = Vec::new();
         for task in std::mem::take(&mut self.catch_ups) {
             catch_ups.push(task.await?);

@@ -46,7 +46,7 @@ Requires Linux or macOS. Memory use is measured only on Linux.
 
 Exit codes:
   0  No data was lost
-  1  Data was lost, memory use grew, or the test could not run
+  1  Data was lost, a daemon refused a delta of another, memory use grew, or the test could not run
   3  The daemons did not converge")]
 pub(crate) struct SoakArgs {
     /// How long to run, such as 30s, 10m or 2h
@@ -136,7 +136,8 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
     if settled.is_none() || !missing.is_empty() {
         missing.extend(cluster.recent_errors());
     }
-    let report = Report::new(&args, written, &ledger, &faults, &samples, settled, missing);
+    let report = Report::new(&args, written, &ledger, &faults, &samples, settled, missing)
+        .with_refusals(cluster.refusals().await?);
     if let Some(path) = &args.svg {
         std::fs::write(path, samples.svg(&faults))
             .with_context(|| format!("cannot write {}", path.display()))?;

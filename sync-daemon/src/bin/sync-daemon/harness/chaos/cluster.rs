@@ -75,8 +75,8 @@ async fn run_soak(
     tally.durable = report["durable"].as_u64().unwrap_or(0);
     if !status.success() {
         let error = std::fs::read_to_string(stderr)?;
-        let missing = report["missing"].to_string();
-        tally.failures.push(format!("{description}: {status}: {} {missing}", error.trim()));
+        let (missing, refusals) = (&report["missing"], &report["refusals"]);
+        tally.failures.push(format!("{description}: {status}: {} {missing} {refusals}", error.trim()));
     }
     Ok(tally)
 }

@@ -17,17 +17,20 @@ pub(crate) struct View<'a> {
     /// The number of events written so far.
     pub(crate) total: u64,
     pub(crate) phase: String,
+    /// The daemons that still differ, during a wait that takes long.
+    pub(crate) lag: Option<String>,
     /// Edits per second.
     pub(crate) rate: f64,
 }
 
-/// Redraws in place. If the output is not a terminal, prints a line when the phase changes.
+/// Redraws in place. If the output is not a terminal, prints a line when the phase or the lag changes.
 pub(crate) struct Screen {
     live: bool,
     quiet: bool,
     /// The number of lines in the previous frame.
     height: usize,
     phase: String,
+    lag: Option<String>,
 }
 
 impl Screen {
@@ -37,6 +40,7 @@ impl Screen {
             quiet,
             height: 0,
             phase: String::new(),
+            lag: None,
         }
     }
 
@@ -56,8 +60,12 @@ impl Screen {
             self.height = lines.len();
         } else if self.phase != view.phase {
             out = format!("{:>9} events  {}\n", view.total, view.phase);
+        } else if let Some(lag) = view.lag.as_ref().filter(|_| self.lag != view.lag) {
+            // The live view shows the same in its rows.
+            out = format!("{:>9} events  still waiting: {lag}\n", view.total);
         }
         self.phase.clone_from(&view.phase);
+        self.lag.clone_from(&view.lag);
         // The demo continues even if the terminal is gone.
         let _ = std::io::stderr().write_all(out.as_bytes());
     }

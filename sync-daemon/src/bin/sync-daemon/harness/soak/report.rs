@@ -143,6 +143,8 @@ pub(super) struct Report {
     faults: SortedMap<&'static str, u64>,
     settled_after_seconds: Option<f64>,
     missing: Vec<String>,
+    /// The daemons that have refused a delta of another.
+    refusals: Vec<String>,
     memory_kib_first_third: u64,
     memory_kib_last_third: u64,
     memory_kib_most_of_any: u64,
@@ -178,11 +180,16 @@ impl Report {
             faults: faults.counts.clone(),
             settled_after_seconds: settled.map(|time| time.as_secs_f64()),
             missing,
+            refusals: Vec::new(),
             memory_kib_first_third: first,
             memory_kib_last_third: last,
             memory_kib_most_of_any: samples.most(),
             memory_grew: long.then_some(has_grown([first, last])),
         }
+    }
+
+    pub(super) fn with_refusals(self, refusals: Vec<String>) -> Self {
+        Report { refusals, ..self }
     }
 
     pub(super) fn print(&self, json: bool) -> anyhow::Result<()> {
@@ -229,6 +236,9 @@ impl Report {
         for what in self.missing.iter().take(20) {
             outln!("MISSING    {what}")?;
         }
+        for what in &self.refusals {
+            outln!("REFUSED    {what}")?;
+        }
         if self.missing.is_empty() {
             outln!("missing    nothing")?;
         }
@@ -241,6 +251,7 @@ impl Report {
             Report { missing, memory_grew, .. } if !missing.is_empty() || *memory_grew == Some(true) => {
                 crate::exit_code::FAILED
             }
+            Report { refusals, .. } if !refusals.is_empty() => crate::exit_code::FAILED,
             _ => crate::exit_code::SUCCESS,
         }
     }
