@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod golden;
+mod released;
 #[path = "../support/mod.rs"]
 mod support;
 mod undo;

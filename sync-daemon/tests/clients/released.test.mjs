@@ -1,5 +1,6 @@
 // The stores and the backups that released daemons wrote open whole; see the samples in ../released.
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -9,6 +10,7 @@ import { Daemon, newKeys } from './support/daemon.mjs'
 import { Database } from './support/database.mjs'
 import { known, newFolder, offline, readJson, startFromBackup, thaw, thawBackup } from './support/samples.mjs'
 import { Postgres, skip, url } from './support/servers.mjs'
+import { until } from './support/wait.mjs'
 
 const RETENTION = ['--retention', 'notes/=36500d']
 
@@ -182,4 +184,30 @@ test('a PostgreSQL store keeps its moves, reused names and bases', { skip }, asy
   const member = await Daemon.start(t, '--store', database.url())
   await assertBasesKept(member, sample)
   await assertMovesAndNamesKept(member, sample)
+})
+
+test('a PostgreSQL store keeps its compact copy, trash, dropped copies and members', { skip }, async t => {
+  const { folder, answers, members } = readSample('store-format-12/postgres')
+  const database = await Database.start(t)
+  await database.sql(readFileSync(join(thaw(folder, newFolder(t)), 'dump.sql')))
+  // A daemon reads the original row if it cannot use the copy, which would hide a fault.
+  await database.sql("UPDATE sync_deltas SET deltas = '' WHERE compact IS NOT NULL")
+  // With `--mesh`, it would dial the members, whose addresses are not this test's.
+  const daemon = await Daemon.start(t, '--store', database.url())
+  const backend = new Backend(daemon)
+  for (const [path, expected] of Object.entries(answers)) assert.deepEqual(known(await backend.json(path), expected), expected, path)
+
+  const hashes = Array.from({ length: 1100 }, (_, n) => createHash('sha256').update(String(n)).digest('hex'))
+  assert.deepEqual(await backend.json('doc/large'), { ...answers['doc/board'], hashes })
+  for (const name of ['board', 'large']) {
+    await backend.patch(`${name}?declared=true`, { todo: [{ id: 2 }, { id: 3 }] })
+    assert.deepEqual((await backend.json(`doc/${name}`)).todo, [{ id: 2, notes: 'rye bread' }, { id: 3, notes: 'tea' }])
+  }
+
+  for (const { name, id, kind } of answers['docs?dropped=true'].copies) {
+    assert.deepEqual(await backend.json(`doc/${name}?dropped=${id}`), kind === 'typed' ? 2 : { job: { edits: 2 } }, name)
+  }
+  await until('the members are listed', async () => (await backend.json('status')).members.length > 0)
+  assert.deepEqual(known((await backend.json('status')).members, members), members)
+  assert.doesNotMatch(daemon.log, /ERROR/)
 })

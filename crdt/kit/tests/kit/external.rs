@@ -353,6 +353,35 @@ fn frozen_replays_still_write_their_values() {
 const RUNNING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/running.py");
 
 #[test]
+fn frozen_replays_of_running_replicas_still_show_their_faults() {
+    if !has_python() {
+        return;
+    }
+    for (faulty, right, symptom) in [
+        ("CombinesToTheLast", "Log", "combines 2 ops"),
+        ("DropsEarlyOps", "Log", "by operations in reverse order"),
+        ("SavesOnlyItsOwn", "Log", "after loading"),
+        ("CardsThatMustNotInterleave", "Cards", "concurrent runs are interleaved"),
+    ] {
+        let user = User::new();
+        let path = format!("{}/tests/replays/running/{faulty}.replay", env!("CARGO_MANIFEST_DIR"));
+        let sample = std::fs::read_to_string(path).unwrap();
+        std::fs::write(user.0.path().join("sample"), &sample).unwrap();
+        let replay = |class| run(&mut user.external("replay sample", &adapter_for(RUNNING, class)));
+
+        let (status, out, err) = replay(faulty);
+        assert_eq!(status, 1, "{faulty}: {out}{err}");
+        let law = sample.lines().find_map(|line| line.strip_prefix(&format!("# {faulty}: "))).unwrap();
+        let edits = sample.lines().filter_map(|line| line.strip_prefix("# edit "));
+        for part in edits.chain([format!("law broken: {law}").as_str(), symptom]) {
+            assert!(out.contains(part), "{faulty} lacks {part}: {out}");
+        }
+        let (status, out, err) = replay(right);
+        assert_eq!(status, 0, "{right}: {out}{err}");
+    }
+}
+
+#[test]
 fn faults_of_running_replicas_are_found_and_replayed() {
     if !has_python() {
         return;
