@@ -49,8 +49,9 @@ pub struct Reclaimed {
 pub enum ReclaimError {
     /// The disk has no room for a copy of the remaining documents.
     #[error(
-        "the disk has no room for a copy of the remaining documents; make room, or stop the daemon and run \
-         `sync-daemon compact --data-dir DIR`, which needs none"
+        "the disk has no room for a copy of the remaining documents; make room. \
+         `sync-daemon compact --data-dir DIR` usually needs less, but stop the daemon for it only while /readyz \
+         answers 200, or it loses the edits that wait for room"
     )]
     NoRoom,
     /// The database has this damage, and must be rebuilt.
@@ -250,6 +251,7 @@ impl Drop for Reclaimer {
 ///
 /// # Errors
 /// [`StartError::InUse`] if one is, and [`StartError::Store`] if the directory has no store or it cannot be written.
+/// [`StartError::DataDir`] if the disk has no room for a copy, and compacting within the file fails too.
 pub async fn compact_store(dir: &Path) -> Result<Reclaimed, StartError> {
     let failed = |reason: String| StartError::Store { path: dir.join(TABLES), reason };
     files::check_exists(dir)?;
@@ -260,16 +262,26 @@ pub async fn compact_store(dir: &Path) -> Result<Reclaimed, StartError> {
     match copied {
         Ok(_) => {}
         Err(ReclaimError::NoRoom) => {
-            let dir = dir.to_owned();
-            let compacted = tokio::task::spawn_blocking(move || guarded(|| compact_in_place(&dir))).await;
-            compacted.unwrap_or_else(|error| Err(error.into())).map_err(|error| failed(error.to_string()))?;
+            let path = dir.to_owned();
+            let compacted = tokio::task::spawn_blocking(move || guarded(|| compact_in_place(&path))).await;
+            compacted.unwrap_or_else(|error| Err(error.into())).map_err(|error| no_room(dir, &error))?;
         }
         Err(error) => return Err(failed(error.to_string())),
     }
     Ok(Reclaimed { bytes_before, bytes_after: DiskUsage::of(dir).store_bytes })
 }
 
+/// The error for a store that could neither be copied nor compacted in place.
+fn no_room(dir: &Path, error: &Error) -> StartError {
+    let reason = format!(
+        "the disk has no room for a copy of the remaining documents, and compacting within {TABLES}, which needs \
+         some room too, has failed ({error}); make room, or move the directory to a larger disk and compact it there"
+    );
+    StartError::DataDir { path: dir.to_owned(), source: io::Error::new(io::ErrorKind::StorageFull, reason) }
+}
+
 /// Has redb move the last pages of the file into its gaps. That needs no second file, but excludes all readers.
+/// It does need room: the file is sparse, so a gap may have no blocks on the disk yet.
 fn compact_in_place(dir: &Path) -> Result<(), Error> {
     let _lock = dir.lock();
     let mut db = Database::builder().set_cache_size(Options::default().pages).open(dir.join(TABLES))?;

@@ -35,7 +35,10 @@ Examples:
   sync-daemon compact --data-dir /var/lib/sync-daemon
 
 A running daemon keeps serving meanwhile, and needs room for a copy of the remaining documents. It also compacts \
-its store by itself when about a third of it is free. If it checks tokens, this needs one made with --admin.")]
+its store by itself when about a third of it is free. If it checks tokens, this needs one made with --admin.
+
+Without room for a copy, --data-dir compacts within the store's file. That usually needs less room, but it can fail \
+on a full disk too.")]
 pub(super) struct CompactArgs {
     /// Compact the store of a stopped daemon, instead of asking a running one
     #[arg(long, value_name = "DIR")]
