@@ -5,6 +5,7 @@ import argparse
 import hashlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -25,6 +26,9 @@ PLATFORMS = {
     "x86_64-pc-windows-msvc": "win32-x64",
     "x86_64-unknown-linux-gnu": "linux-x64",
 }
+
+# The oldest glibc on which a portable release runs. docs/installing.md and the release workflow name it too.
+GLIBC = "2.28"
 
 # The file names under which the shells look for completions.
 COMPLETIONS = {
@@ -50,6 +54,8 @@ class Release:
     files: Path
     # The folders that are packed into those files.
     work: Path
+    # The newest glibc that the programs may need, if there is a limit.
+    glibc: str | None = None
 
 
 def find(program: str) -> str:
@@ -88,6 +94,21 @@ def read_platform() -> str:
     if target not in PLATFORMS:
         raise ReleaseError(f"there are no packages for {target}, only for {', '.join(PLATFORMS)}")
     return PLATFORMS[target]
+
+
+def check_glibc(program: Path, limit: str) -> None:
+    """Fails if the loader of that glibc would refuse the program."""
+
+    def numbers(version: str) -> list[int]:
+        return [int(part) for part in version.split(".")]
+
+    needs = set(re.findall(r"\bGLIBC_([\w.]+)", run(find("readelf"), "--version-info", "--wide", program)))
+    if not needs:
+        raise ReleaseError(f"readelf does not show which glibc {program.name} needs")
+    # A version without a number, such as ABI_DT_RELR, stands for a feature of a recent loader.
+    newer = sorted(need for need in needs if not need[0].isdigit() or numbers(need) > numbers(limit))
+    if newer:
+        raise ReleaseError(f"{program.name} needs glibc {', '.join(newer)}; build it on a system with glibc {limit}")
 
 
 def new_package(release: Release, name: str, *files: Path) -> Path:
@@ -135,7 +156,8 @@ def build_wheel(release: Release) -> Path:
     """Returns the program from the wheel, so that npm gets the same one without a second build."""
     step("the wheel with crdt-fuzz")
     # pip installs the version of maturin that pyproject.toml names. Under pip, maturin would tag the wheel for this machine only.
-    os.environ["MATURIN_PEP517_ARGS"] = f"--profile {release.profile} --compatibility pypi"
+    tag = f"manylinux_{release.glibc.replace('.', '_')}" if release.glibc else "pypi"
+    os.environ["MATURIN_PEP517_ARGS"] = f"--profile {release.profile} --compatibility {tag}"
     run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", release.files, ADAPTERS / "python")
     [path] = release.files.glob("*.whl")
     with zipfile.ZipFile(path) as wheel:
@@ -188,7 +210,7 @@ def write_checksums(folder: Path) -> None:
     (folder / "SHA256SUMS").write_bytes("".join(lines).encode())
 
 
-def make_release(profile: str, for_registry: bool, out: Path) -> None:
+def make_release(profile: str, for_registry: bool, portable: bool, out: Path) -> None:
     # These checks come first, because the builds take a long time.
     out.mkdir(parents=True, exist_ok=True)
     if any(out.iterdir()):
@@ -197,13 +219,20 @@ def make_release(profile: str, for_registry: bool, out: Path) -> None:
     platform = read_platform()
     run(find("npm"), "--version")
     run(sys.executable, "-m", "pip", "--version")
+    glibc = GLIBC if portable and platform.startswith("linux") else None
+    if glibc:
+        find("readelf")
 
     with tempfile.TemporaryDirectory() as files, tempfile.TemporaryDirectory() as work:
-        release = Release(version, platform, profile, for_registry, Path(files), Path(work))
+        release = Release(version, platform, profile, for_registry, Path(files), Path(work), glibc)
         daemon = build_daemon(release)
+        if glibc:
+            check_glibc(daemon, glibc)
         pack_archive(release, daemon)
         pack_for_npm(release, daemon)
         fuzzer = build_wheel(release)
+        if glibc:
+            check_glibc(fuzzer, glibc)
         pack_for_npm(release, fuzzer, ADAPTERS / "javascript/crdt-fuzz.mjs")
         build_library(release)
         write_checksums(release.files)
@@ -219,12 +248,13 @@ def main() -> None:
     parser.add_argument("--profile", default="release", help="Cargo's profile for the two programs (default: release)")
     parser.add_argument("--out", type=Path, default=ROOT / "target/dist", help="a new or empty folder (default: target/dist)")
     parser.add_argument("--for-registry", action="store_true", help="let npm fetch the programs' packages from a registry")
+    parser.add_argument("--portable", action="store_true", help=f"on Linux, fail if a program needs more than glibc {GLIBC}")
     arguments = parser.parse_args()
     # The builds run in several folders, and each would read a relative path in its own way.
     if "CARGO_TARGET_DIR" in os.environ:
         os.environ["CARGO_TARGET_DIR"] = os.path.abspath(os.environ["CARGO_TARGET_DIR"])
     try:
-        make_release(arguments.profile, arguments.for_registry, arguments.out)
+        make_release(arguments.profile, arguments.for_registry, arguments.portable, arguments.out)
     except (ReleaseError, OSError) as error:
         sys.exit(f"error: {error}")
 

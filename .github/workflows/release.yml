@@ -16,15 +16,18 @@ jobs:
   build:
     strategy:
       fail-fast: false
-      # These are the platforms of dist/release.py. A Linux program needs a glibc as new as its builder's, so those runners are old.
+      # These are the platforms of dist/release.py. A Linux program needs a glibc as new as its builder's, so those are
+      # built in containers with the glibc that dist/release.py and docs/installing.md name.
       matrix:
         include:
-          - { platform: linux-x64, runner: ubuntu-22.04 }
-          - { platform: linux-arm64, runner: ubuntu-22.04-arm }
+          - { platform: linux-x64, runner: ubuntu-24.04, image: quay.io/pypa/manylinux_2_28_x86_64 }
+          - { platform: linux-arm64, runner: ubuntu-24.04-arm, image: quay.io/pypa/manylinux_2_28_aarch64 }
           - { platform: darwin-arm64, runner: macos-15 }
           - { platform: darwin-x64, runner: macos-15-intel }
           - { platform: win32-x64, runner: windows-2025 }
     runs-on: ${{ matrix.runner }}
+    # Without an image, the job runs on the runner itself.
+    container: ${{ matrix.image }}
     timeout-minutes: 120
     steps:
       # On Windows, git would change the line ends of the launcher and the adapters, and turn the licences' links into text.
@@ -39,8 +42,17 @@ jobs:
           node-version: 20
           package-manager-cache: false
       - uses: actions/setup-python@v6
+        if: ${{ !matrix.image }}
         with:
           python-version: '3.11'
+      # The Python of setup-python needs the runner's glibc, so a container uses its own. It has no Rust.
+      - name: Set up Python and rustup in the container
+        if: ${{ matrix.image }}
+        run: |
+          curl --proto '=https' --tlsv1.2 -fsS https://sh.rustup.rs | sh -s -- -y --no-modify-path --profile minimal --default-toolchain none
+          printf '%s\n' "$HOME/.cargo/bin" /opt/python/cp313-cp313/bin >>"$GITHUB_PATH"
+          # The checkout belongs to the runner's user, and the container runs as root.
+          git config --global --add safe.directory '*'
       - name: Check that the tag names the version
         run: |
           version=$(node -p "require('./js/package.json').version")
@@ -49,7 +61,7 @@ jobs:
             exit 1
           fi
       - run: rustup default 1.95
-      - run: python dist/release.py --out release
+      - run: python dist/release.py --portable --out release
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.platform }}

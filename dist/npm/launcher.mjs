@@ -27,7 +27,8 @@ function findProgram() {
   } catch {
     fail(
       `the package ${carrier}, which has the program for this platform, is not installed.\n` +
-        `Install sync-daemon-${name}-${platform}-${version}.tgz from the same release. ` +
+        `Install sync-daemon-${name}-${platform}-${version}.tgz from the release for this platform. ` +
+        'Use `npm install --save-optional`, so that the project still installs on other platforms.\n' +
         'npm also leaves that package out with --omit=optional, and on a Linux without glibc.',
     )
   }
