@@ -352,6 +352,12 @@ impl Document for AnyDoc {
         self.as_doc().is_some_and(Doc::is_watched)
     }
 
+    fn replace_author(&mut self, author: ReplicaId) -> bool {
+        let Some(doc) = self.as_doc_mut() else { return false };
+        doc.set_author(author);
+        true
+    }
+
     fn needs_atomic_delivery(kind: Kind) -> bool {
         kind == Kind::YJS
     }

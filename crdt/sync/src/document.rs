@@ -84,6 +84,14 @@ pub trait Document: Replicated + Sized {
         false
     }
 
+    /// Makes a document that refuses unknown events under its own id write as `author` from now on. Returns `false`, and
+    /// changes nothing, for any other.
+    #[doc(hidden)]
+    fn replace_author(&mut self, author: ReplicaId) -> bool {
+        let _ = author;
+        false
+    }
+
     /// Whether deltas of this kind must be delivered whole, because they do not record their dependencies. In
     /// a graph with cycles, edits may then cross more links than necessary.
     fn needs_atomic_delivery(kind: Kind) -> bool {

@@ -68,12 +68,11 @@ pub use index::catalogue::{Catalogue, Entry, Page};
 pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};
 pub use link::broadcasts::Broadcast;
-pub use link::refusal::Stuck;
 pub use link::withholding::Withholding;
 pub use mux::Mux;
 #[cfg(feature = "testkit")]
 pub use node::model_check::InjectedBug;
-pub use node::{ForgetError, Node};
+pub use node::{ForgetError, Node, Stuck};
 pub use outbox::Outbox;
 pub use presence::RelayedPresence;
 pub use sketch::Fleet;

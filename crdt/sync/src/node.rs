@@ -6,6 +6,7 @@
 mod browser;
 mod changes;
 mod clients;
+mod copies;
 mod deletion;
 mod documents;
 mod forget;
@@ -14,11 +15,13 @@ pub(crate) mod model_check;
 mod peers;
 mod receive;
 mod refusals;
+mod stuck;
 #[cfg(test)]
 mod tests;
 mod transmit;
 
 pub use forget::ForgetError;
+pub use stuck::Stuck;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -118,6 +121,8 @@ pub struct Node<D> {
     refuses_client_writes: bool,
     /// Whether a document that another daemon keeps sending wrongly is [requested again and again](Self::keep_retrying).
     keeps_retrying: bool,
+    /// Whether the node takes another id for a [copy](Self::accept_copies) of one of its documents.
+    accepts_copies: bool,
     /// Whether the shell's store takes compact deltas.
     stores_compact: bool,
     /// Whether links may have become ready since that was last checked.
@@ -157,6 +162,7 @@ impl<D: Document> Node<D> {
             has_new_decisions: false,
             refuses_client_writes: false,
             keeps_retrying: false,
+            accepts_copies: false,
             stores_compact: D::IS_CLIENT_ONLY,
 
             links_dirty: false,

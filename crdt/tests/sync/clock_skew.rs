@@ -129,6 +129,38 @@ fn only_events_with_future_timestamps_are_held_back() {
     assert_eq!(net.host.refused, 0);
 }
 
+/// Regression test: a daemon that had held back all of a document never asked for that author's part of the tombstone.
+#[test]
+fn a_held_back_document_is_stuck_at_both_ends_until_it_is_deleted() {
+    let mut net = Net::with_clocks(&[Some(DAY as i64), Some(0), Some(0)], &[(0, 1)]);
+    let stuck = |net: &Net, n: usize| {
+        let node = &net.nodes[n];
+        Vec::from_iter(
+            node.links().flat_map(|(link, ..)| node.stuck(link)).map(|stuck| stuck.cause.to_owned()),
+        )
+    };
+    net.put(0, "a", "title", 1);
+    net.run(2_000);
+    for n in [0, 1] {
+        assert!(
+            matches!(&stuck(&net, n)[..], [cause] if cause.contains("timestamps")),
+            "{:?}",
+            stuck(&net, n)
+        );
+    }
+
+    // Another writer deletes it, so the tombstone has two authors.
+    net.host.errors[2] = Some(DAY as i64);
+    net.tell_time();
+    net.connect([0, 2], 0);
+    net.run(2_000);
+    assert!(net.nodes[2].delete(net.now, &name("a")));
+    net.settle(2);
+    net.run(5_000);
+    assert!(net.agree("a"));
+    assert_eq!([stuck(&net, 0).len(), stuck(&net, 1).len(), net.nodes[1].held_back().count()], [0; 3]);
+}
+
 /// A newcomer gets the document of one who has no clock, with the event that is early in it: all but that event and what
 /// builds on it.
 #[test]

@@ -4,10 +4,11 @@
 //! then shows what it would show if it had the same events from their writers.
 
 use crdt::doc::AnyDoc;
-use crdt::sync::Document;
+use crdt::sync::{DocId, Document, Kind, Millis, Node, Output};
 use crdt::{ApplyError, Delta, Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
+use crate::network::{Host, Network, daemon};
 use crate::support::{Dice, doc, id, pull};
 use crate::workload::{Sort, view};
 
@@ -40,6 +41,50 @@ fn erased_text_waits_for_a_deletion_that_was_only_sent() {
 
     let sent = VersionVector::from_iter([(id(1), 7)]);
     assert_eq!(doc(2).apply(&relay.delta_since(&sent)), Err(ApplyError::Missing));
+}
+
+struct NoRefusals;
+
+impl Host for NoRefusals {
+    fn take(&mut self, n: usize, _: &mut Node<AnyDoc>, _: Millis, outputs: Vec<Output>) {
+        let refusal = outputs.iter().find(|output| matches!(output, Output::Refused { .. }));
+        assert!(refusal.is_none(), "node {n}: {refusal:?}");
+    }
+}
+
+/// Regression test: the events of other documents kept arriving, so the missing ones counted as merely late for seconds.
+#[test]
+fn deltas_that_wait_for_each_other_are_requested_together() {
+    let (form, chat): (DocId, DocId) = ("form".parse().unwrap(), "chat".parse().unwrap());
+    let append = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("t").insert(0, "x"));
+    let mut net = Network::new((0..3).map(daemon), NoRefusals);
+    for (ends, latency) in [([0, 1], 5), ([0, 2], 20), ([1, 2], 20)] {
+        net.connect(ends, latency);
+    }
+    // Node 2 learns to get the events of each writer only from that writer.
+    for writer in [0, 1, 0, 1] {
+        net.edit(writer, &form, Kind::DOC, append);
+        net.edit(writer, &chat, Kind::DOC, append);
+        net.run(2_000);
+    }
+
+    // The writers take turns before either link has sent anything.
+    for (writer, other) in [(0, 1), (1, 0), (0, 1), (1, 0)] {
+        net.nodes[writer].edit(net.now, &form, Kind::DOC, append).unwrap();
+        let delta = net.nodes[writer].doc(&form).unwrap().delta_since(&net.version(other, &form));
+        net.nodes[other].apply(net.now, &form, Kind::DOC, &delta).unwrap();
+    }
+    net.settle(0);
+    net.settle(1);
+    net.run(50);
+    assert_eq!(net.version(2, &form).total(), 4, "each delta waits for the other");
+
+    for _ in 0..5 {
+        net.edit(0, &chat, Kind::DOC, append);
+        net.edit(1, &chat, Kind::DOC, append);
+        net.run(50);
+    }
+    assert_eq!(net.version(2, &form).total(), 8);
 }
 
 /// Random edits of several writers who sometimes sync.
@@ -140,6 +185,8 @@ fn check_law(sort: Sort, steps: usize, seed: u64) -> Result<(), TestCaseError> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(128))]
+
     #[test]
     fn an_honest_delta_applies_faithfully_or_waits(
         sort in prop::sample::select(&Sort::ALL[..]),

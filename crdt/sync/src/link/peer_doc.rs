@@ -168,6 +168,11 @@ impl PeerDocState {
         self.refusal().is_some_and(Refusal::drops_deltas)
     }
 
+    /// Why the peer's deltas have been refused, if they have. It is empty unless the peer is a daemon.
+    pub(crate) fn cause_of_refusal(&self) -> Option<&str> {
+        self.refusal().map(Refusal::cause)
+    }
+
     pub(super) fn refusal(&self) -> Option<&Refusal> {
         self.refusal.as_deref()
     }

@@ -19,20 +19,6 @@ const FIRST_PAUSE: Millis = 1_000;
 /// The longest pause, in ms.
 const MAX_PAUSE: Millis = 3_600_000;
 
-const TOO_LARGE: &str = "not sent: the document or one of its edits exceeds the limits of the peer";
-
-/// A document that does not sync over a link to a daemon. See [`Node::stuck`](crate::Node::stuck).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Stuck<'a> {
-    /// The document.
-    pub doc: &'a DocId,
-    /// The cause, in words.
-    pub cause: &'a str,
-    /// How many events of this node the peer does not take. It is 0 if only this node refuses.
-    pub unconfirmed: u64,
-}
-
 #[derive(Clone, Debug)]
 pub(super) struct Refusal {
     cause: Box<str>,
@@ -67,6 +53,10 @@ impl Refusal {
         let until = now.saturating_add(pause);
         let retry = Retry::Paused { failures: earlier_failures.saturating_add(1), until };
         (Refusal { cause: cause.into(), retry }, until)
+    }
+
+    pub(super) fn cause(&self) -> &str {
+        &self.cause
     }
 
     /// Whether the document's deltas are dropped unread.
@@ -142,20 +132,5 @@ impl Link {
             // No frame takes a refusal back. The peer drops it when it sees that its events have arrived.
             self.announce_again(doc);
         }
-    }
-
-    /// The documents that either side does not take from the other.
-    pub(crate) fn stuck<'a, D: Document>(&'a self, docs: &'a Docs<D>) -> impl Iterator<Item = Stuck<'a>> {
-        self.docs.iter().filter_map(move |(doc, state)| {
-            let theirs = self.why_withheld(doc).map(|why| why.reason.as_str());
-            let theirs = theirs.or(state.is_too_large().then_some(TOO_LARGE));
-            let ours = state.refusal().map(|refusal| &*refusal.cause);
-            let cause = ours.or(theirs)?;
-            let unconfirmed = match theirs {
-                Some(_) => docs.version(doc).since(&state.confirmed()).map(|span| span.len()).sum(),
-                None => 0,
-            };
-            Some(Stuck { doc, cause, unconfirmed })
-        })
     }
 }

@@ -253,6 +253,7 @@ impl<D: Document> Node<D> {
             return Ok(());
         }
         let Some(delta) = self.check_authors(now, id, doc, delta)? else { return Ok(()) };
+        self.make_room_for_copy(id, doc, &delta);
         let Some(delta) = self.try_offload(now, id, doc, delta) else { return Ok(()) };
         let result = self.apply_delta(now, doc, &delta, Some(id));
         if matches!(result, Err(ApplyError::Behind)) && self.is_compact(doc, &delta) {

@@ -165,8 +165,9 @@ impl<D: Document> Node<D> {
         match here {
             None => {
                 if kind == Kind::DELETED {
-                    // An earlier refusal concerned the content, and must not keep the tombstone out.
+                    // An earlier refusal or delay concerned the content, and must not keep the tombstone out.
                     link.docs.accept_again(doc);
+                    self.clock_skew.forget(doc);
                 }
                 self.wants_new(doc, kind)
             }

@@ -1,10 +1,10 @@
-//! What a node does with a delta that its document has refused, and how it reports that.
+//! What a node does with a delta that its document has refused.
 
 use crdt_core::codec::DecodeError;
 use crdt_core::{ApplyError, Delta};
 
 use crate::node::Node;
-use crate::{DocId, Document, LinkId, Millis, Role, Stuck};
+use crate::{DocId, Document, LinkId, Millis, Role};
 
 impl<D: Document> Node<D> {
     /// Makes this daemon keep asking another daemon for a document whose deltas it refuses. The pause between two requests
@@ -12,14 +12,6 @@ impl<D: Document> Node<D> {
     /// as long as the link lasts.
     pub fn keep_retrying(&mut self) {
         self.keeps_retrying = true;
-    }
-
-    /// The documents that do not sync with the daemon on a link, because either side refuses the other's edits. A document
-    /// is listed at both ends until those edits have arrived, by any path. This scans the documents that were mentioned on
-    /// the link.
-    pub fn stuck(&self, link: LinkId) -> impl Iterator<Item = Stuck<'_>> {
-        let to_daemon = self.links.get(&link).filter(|link| link.handshake.is_daemon());
-        to_daemon.into_iter().flat_map(|link| link.stuck(&self.docs))
     }
 
     /// How many deltas of other daemons this daemon has refused, other than for their type or format. Daemons that work

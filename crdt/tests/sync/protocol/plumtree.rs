@@ -128,31 +128,3 @@ proptest! {
         }
     }
 }
-
-/// Regression test: the events of other documents kept arriving, so the missing ones counted as merely late for seconds.
-#[test]
-fn deltas_that_wait_for_each_other_are_requested_together() {
-    let mut net = Net::daemons(3, &[(0, 2), (1, 2), (0, 1)]);
-    // The reader gets the events of each writer only from that writer.
-    for writer in [0, 1, 0, 1] {
-        net.edit(writer, "form", b"x");
-        net.run(1_000);
-    }
-
-    // The writers take turns before either link has sent anything.
-    let form = "form".parse().unwrap();
-    for (writer, other) in [(0, 1), (1, 0), (0, 1), (1, 0)] {
-        net.edit(writer, "form", b"y");
-        let delta = net.peers[writer].node.doc(&form).unwrap().delta_since(&net.version(other, "form"));
-        net.peers[other].node.apply(net.now, &form, Kind(7), &delta).unwrap();
-    }
-    net.run(50);
-    assert_eq!(net.version(2, "form").total(), 4, "each delta waits for the other");
-
-    for _ in 0..4 {
-        net.edit(0, "chat", b"z");
-        net.edit(1, "chat", b"z");
-        net.run(50);
-    }
-    net.assert_converged(&["form"]);
-}

@@ -234,6 +234,7 @@ impl Launch {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 node.skip_idle_digests(IDLE_ROUNDS);
                 node.keep_retrying();
+                node.accept_copies();
                 if settings.role == Role::Daemon || storage.is_some() {
                     node.keep_dropped();
                 }

@@ -115,6 +115,10 @@ impl Link {
             return Ok(true);
         }
         if self.scope.is_read_only(doc) {
+            // A daemon that hears of edits which it may not take can report them.
+            if our_role == Role::Daemon && !state.known().covers(slot.version()) {
+                self.announcements.push_delayed(announce_at, doc);
+            }
             return Ok(true);
         }
         if self.transfers.is_sending_doc(doc) {
