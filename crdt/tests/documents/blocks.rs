@@ -423,6 +423,25 @@ fn a_container_that_leaves_a_list_stays_out_of_it_when_its_blocks_are_replaced()
     write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
 }
 
+/// Regression test: the write replaced all blocks of a merged quote, which then showed its old level.
+#[test]
+fn a_quote_gets_the_level_that_is_written() {
+    let bold = || node("paragraph", [json!({"type": "text", "text": "b.", "marks": [{"type": "bold"}]})]);
+    let quote = |level: u8, blocks: Vec<Json>| with_attrs(node("quote", blocks), json!({"level": level}));
+    let documents = [
+        vec![
+            node("list", [node("item", [one_row([vec![p("b c 😀")], vec![p("")]])])]),
+            quote(0, vec![quote(0, vec![bold(), node("rule", [])])]),
+            list(&[""]),
+        ],
+        vec![quote(1, vec![one_row([vec![bold()], vec![p("c")]])])],
+        vec![quote(0, vec![p("b c 😀")]), p("")],
+        vec![quote(0, vec![p("a b")])],
+        vec![table(&["c"]), quote(0, vec![one_row([vec![p("b c 😀")], vec![table(&["c"])]])])],
+    ];
+    write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
+}
+
 /// One user gives a quote the level `new`, while another adds a block to it and gives it the level `concurrent` a little
 /// earlier. The first user then deletes the block that both have seen.
 fn delete_the_block_with_a_changed_attribute([old, new, concurrent]: &[String; 3], blocks: &[&str]) {

@@ -64,7 +64,9 @@ pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Want
             for change in &changes {
                 let id = tree[node].node.id();
                 let hosts = [&own, writer.holders.of(id, &change.field)].concat();
-                write_change(writer.text, scope, id, change, hosts);
+                let value = write_change(writer.text, scope, id, change, hosts);
+                let key = field_key(id, &change.field);
+                writer.hold_if_unmarked(tree, node, key, value);
             }
         }
         let mut written: Vec<String> = changes.into_iter().map(|change| change.field).collect();
@@ -98,6 +100,26 @@ impl FieldWriter<'_, '_> {
     fn marked_piece(&self, leaf: &Plan) -> Option<usize> {
         let first = self.scope.line_of(leaf.row?)?.pieces[0];
         (self.scope.pieces()[first].head.kind == Kind::Marked).then_some(first)
+    }
+
+    /// Gives the mark for a changed field to a new marker, if the container keeps no line that is sure to carry it.
+    ///
+    /// The new descriptions have the right value, but readers may meet an older copy of the container first. The changed
+    /// `parents` of a container inside it are such a copy, and their mark can outlast all lines that were there.
+    fn hold_if_unmarked(&self, tree: &mut Tree<Plan>, container: usize, key: String, value: String) {
+        let leaves = tree.leaves(container);
+        // The remains of a deleted block have no marker, and the edit may replace all their characters.
+        let is_lasting = |leaf: &Plan| {
+            let is_untouched =
+                !leaf.is_given && leaf.row.is_some_and(|row| self.scope.line_of(row).is_some());
+            is_untouched || self.marked_piece(leaf).is_some()
+        };
+        if leaves.iter().any(|leaf| is_lasting(&tree[*leaf].data)) {
+            return;
+        }
+        if let Some(host) = leaves.into_iter().find(|leaf| tree[*leaf].data.is_given) {
+            tree[host].data.held.push((key, value));
+        }
     }
 
     /// Writes on the marker of a leaf, if it keeps one. A new marker gets a complete description instead.
@@ -138,8 +160,9 @@ impl FieldWriter<'_, '_> {
 
     /// Copies each changed field whose mark the edit may delete to the lines that stay, and returns those fields. A line
     /// from a concurrent edit has an older value in its description or in a mark, and that value would come back.
-    fn keep_fields(&mut self, tree: &Tree<Plan>, container: usize, changed: &[String]) -> Vec<String> {
-        let (id, pieces) = (tree[container].node.id(), self.scope.pieces());
+    fn keep_fields(&mut self, tree: &mut Tree<Plan>, container: usize, changed: &[String]) -> Vec<String> {
+        let node = Arc::clone(&tree[container].node);
+        let (id, pieces) = (node.id(), self.scope.pieces());
         let mut copied = Vec::new();
         for (field, holders) in self.holders.fields(id) {
             if changed.iter().any(|changed| changed == field) {
@@ -147,6 +170,7 @@ impl FieldWriter<'_, '_> {
             }
             let Some(value) = self.holders.value_at_risk(id, field) else { continue };
             let key = field_key(id, field);
+            self.hold_if_unmarked(tree, container, key.clone(), value.to_owned());
             let mut hosts = self.kept_pieces(tree, container);
             hosts.extend(holders);
             hosts.retain(|piece| pieces[*piece].head.get(&key) != Some(value));
@@ -187,12 +211,14 @@ impl FieldWriter<'_, '_> {
             }
             let holders = if is_stored { self.holders.of(node.id(), &field) } else { &[] };
             let mut markers = leaves.iter().filter_map(|leaf| self.marked_piece(&tree[*leaf].data));
-            if !markers.any(|piece| is_changed || holders.contains(&piece)) {
+            let key = field_key(node.id(), &field);
+            let is_on_new_marker =
+                leaves.iter().flat_map(|leaf| &tree[*leaf].data.held).any(|(held, _)| *held == key);
+            if !is_on_new_marker && !markers.any(|piece| is_changed || holders.contains(&piece)) {
                 let Some(host) = leaves.iter().find(|leaf| has_marker(leaf) || tree[**leaf].data.is_given)
                 else {
                     continue;
                 };
-                let key = field_key(node.id(), &field);
                 let time = latest_time(self.scope.pieces(), holders, &key).saturating_add(1);
                 let value = format!("{time} {}", node.attr(&name).unwrap_or(&Json::Null));
                 tree[*host].data.held.push((key, value));
@@ -299,8 +325,14 @@ fn changes(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>) -> Vec<Change> {
     changes
 }
 
-/// Writes a field over the starts of these pieces.
-fn write_change(text: &mut TextMut<'_>, scope: &Scope<'_>, id: &str, change: &Change, hosts: Vec<usize>) {
+/// Writes a field over the starts of these pieces, and returns the value of its mark.
+fn write_change(
+    text: &mut TextMut<'_>,
+    scope: &Scope<'_>,
+    id: &str,
+    change: &Change,
+    hosts: Vec<usize>,
+) -> String {
     let (key, pieces) = (field_key(id, &change.field), scope.pieces());
     let (old, new) = if id.is_empty() {
         (change.old.clone(), change.new.clone())
@@ -314,6 +346,7 @@ fn write_change(text: &mut TextMut<'_>, scope: &Scope<'_>, id: &str, change: &Ch
         // An undo must leave the old value here, because a description may have copied the new one by then.
         text.change_mark(&key, [&old, &new], anchors, priority);
     }
+    new
 }
 
 /// The anchors of one mark for each run of these pieces.
