@@ -8,9 +8,32 @@ use super::dice::Dice;
 const COLUMNS: [&str; 2] = ["todo", "done"];
 const NOTES: [&str; 4] = ["", "buy milk", "buy oat milk\ncall Ada\n", "call Ada\nbring a tent\n"];
 
-pub(super) fn shape(has_moves: bool) -> Shape {
-    let shape = Shape::new().text("/*/*/notes").counter("/*/*/votes").set("/*/*/tags");
-    if has_moves { shape.movable("/*/*") } else { shape }
+/// How a session writes its board. Moves change the format of a document, so some sessions do without them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    Plain,
+    Movable,
+    /// A declared shape, with a trash.
+    Declared,
+}
+
+pub(super) fn shape(style: Style) -> Shape {
+    let shape = Shape::new().text("/*/*/notes").set("/*/*/tags");
+    match style {
+        Style::Plain => shape.counter("/*/*/votes"),
+        Style::Movable => shape.counter("/*/*/votes").movable("/*/*"),
+        Style::Declared => shape.declared().resettable("/*/*/votes"),
+    }
+}
+
+/// The initial content of a document, in one of two releases of an app, and its shape.
+pub(super) fn initial(dice: &mut Dice) -> (Json, Shape) {
+    let mut cards = vec![json!({ "id": 100, "notes": NOTES[1] })];
+    if dice.one_in(2) {
+        cards[0]["owner"] = json!("Ada");
+        cards.push(json!({ "id": 101, "notes": NOTES[2] }));
+    }
+    (json!({ "board": { "todo": cards, "done": [] } }), Shape::new().declared().text("/board/*/*/notes"))
 }
 
 /// The board after a few edits.
@@ -58,7 +81,7 @@ fn edit_card(card: &mut Json, dice: &mut Dice) {
         0 | 1 => card["notes"] = json!(dice.pick(&NOTES)),
         2 => card["votes"] = json!(dice.below(4)),
         3 => card["tags"] = json!(["red", "urgent"][..dice.below(3)]),
-        4 => card["minutes"] = json!(["30", "15", "30"][dice.below(4)..]),
+        4 => card["minutes"] = json!([30, 15, 30][dice.below(4)..]),
         _ if dice.one_in(2) => card["due"] = Json::Null,
         _ => card["due"] = json!({ "day": dice.below(3) }),
     }

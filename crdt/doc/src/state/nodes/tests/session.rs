@@ -6,10 +6,10 @@ use std::fmt::Debug;
 use std::sync::mpsc::{Receiver, channel};
 
 use super::api::{
-    Change, Delta, Doc, Excerpt, ReplicaId, Replicated, Subscription, Tx, UndoManager, UndoOptions, Value,
-    VersionVector,
+    Change, Delta, Doc, Excerpt, ReplicaId, Replicated, Shape, Subscription, Tx, UndoManager, UndoOptions,
+    Value, VersionVector,
 };
-use super::board;
+use super::board::{self, Style};
 use super::dice::Dice;
 use super::edits::Editor;
 
@@ -26,9 +26,9 @@ pub(super) fn run(seed: u64, log: &mut dyn FnMut(String)) {
     for author in 1..=REPLICAS {
         replicas.push(Replica::new(Doc::new(ReplicaId::from_u128(author as u128)), &mut dice));
     }
-    let has_moves = dice.one_in(2);
+    let style = dice.pick(&[Style::Plain, Style::Movable, Style::Declared]);
     let editor = Editor { dice, type_changes, has_trees, keys };
-    let mut session = Session { replicas, editor, has_moves, excerpts: Vec::new(), now: 1_000, log };
+    let mut session = Session { replicas, editor, style, excerpts: Vec::new(), now: 1_000, log };
     for step in 0..steps {
         (session.log)(format!("seed {seed} step {step}"));
         session.step();
@@ -71,8 +71,7 @@ impl Replica {
 struct Session<'a> {
     replicas: Vec<Replica>,
     editor: Editor,
-    /// Moves change the format of a document, so some sessions do without them.
-    has_moves: bool,
+    style: Style,
     /// Earlier content that a replica may restore, and its pointer.
     excerpts: Vec<(String, Excerpt)>,
     now: u64,
@@ -88,7 +87,7 @@ impl Session<'_> {
         let here = self.dice().below(REPLICAS);
         let there = (here + 1 + self.dice().below(REPLICAS - 1)) % REPLICAS;
         self.now += self.dice().pick(&[0, 1, 1_000]);
-        match self.dice().below(140) {
+        match self.dice().below(156) {
             0..=47 => self.edit(here),
             48..=51 => self.try_edit(here),
             52..=59 => self.undo_or_redo(here),
@@ -101,7 +100,9 @@ impl Session<'_> {
             96..=99 => self.describe(here),
             100..=103 => self.keep_excerpt(here),
             104..=107 => self.restore(here),
-            108..=117 if self.has_moves => self.move_value(here),
+            108..=117 if self.style != Style::Plain => self.move_value(here),
+            118..=131 if self.style == Style::Declared => self.use_trash(here),
+            132 | 133 if self.style == Style::Declared => self.initialize(here),
             _ => self.edit_board(here),
         }
         for (index, replica) in self.replicas.iter().enumerate() {
@@ -121,7 +122,7 @@ impl Session<'_> {
     }
 
     fn edit_board(&mut self, index: usize) {
-        let shape = board::shape(self.has_moves);
+        let shape = board::shape(self.style);
         let shown = self.replicas[index].doc.get("/board");
         let edited = board::edited(serde_json::json!(shown), self.dice());
         let is_update = self.dice().one_in(2);
@@ -132,6 +133,29 @@ impl Session<'_> {
                 tx.reconcile_with("/board", &edited, &shape)
             }
         });
+    }
+
+    fn initialize(&mut self, index: usize) {
+        let (content, shape) = board::initial(self.dice());
+        let doc = &mut self.replicas[index].doc;
+        let before = doc.version().clone();
+        let result = doc.initialize_with(&content, &shape);
+        (self.log)(format!("{index} initializes {result:?} {:?}", doc.delta_since(&before).to_bytes()));
+    }
+
+    /// Deletes a container, or restores or drops what is in the trash.
+    fn use_trash(&mut self, index: usize) {
+        let pointer = self.pick_container(index);
+        let mut trash = self.replicas[index].doc.trash();
+        let chosen = self.dice().below(trash.len());
+        let record = (!trash.is_empty()).then(|| trash.swap_remove(chosen));
+        match (self.dice().below(8), record) {
+            (0..=2, Some(record)) => self.transact(index, |tx, _| tx.restore_from_trash(&record.id)),
+            (3, Some(record)) => self.transact(index, |tx, _| tx.delete_from_trash(&record.id)),
+            (4, Some(record)) => self.transact(index, |tx, _| tx.empty_trash(record.deleted_at_ms)),
+            _ => self.transact(index, |tx, _| tx.delete_value_with(&pointer, &Shape::new().declared())),
+        }
+        (self.log)(format!("{index} has in its trash {:?}", self.replicas[index].doc.trash()));
     }
 
     fn move_value(&mut self, index: usize) {
@@ -231,8 +255,9 @@ impl Session<'_> {
     }
 
     fn reload(&mut self, index: usize) {
+        let is_quick = self.dice().one_in(2);
         let doc = &self.replicas[index].doc;
-        let bytes = doc.save();
+        let bytes = if is_quick { doc.save_quickly() } else { doc.save() };
         let loaded = Doc::load(&bytes, doc.author()).unwrap();
         (self.log)(format!("{index} reloads {bytes:?}"));
         self.replicas[index] = Replica::new(loaded, &mut self.editor.dice);
@@ -272,7 +297,9 @@ impl Session<'_> {
         let doc = &self.replicas[index].doc;
         (self.log)(format!("{index} shows {}", doc.value()));
         (self.log)(format!("{index} has conflicts {:?}", doc.conflicts()));
+        (self.log)(format!("{index} has in its trash {:?}", doc.trash()));
         (self.log)(format!("{index} saves {:?}", doc.save()));
+        (self.log)(format!("{index} saves quickly {:?}", doc.save_quickly()));
         (self.log)(format!("{index} saves for older releases {:?}", doc.save_compatible()));
     }
 }
