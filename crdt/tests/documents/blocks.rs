@@ -442,6 +442,44 @@ fn a_quote_gets_the_level_that_is_written() {
     write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
 }
 
+/// Regression test: the new cells were stored apart from their rows, and readers then swapped `ab` and `b`.
+#[test]
+fn the_blocks_of_a_cell_keep_their_order_when_rows_swap_and_get_a_column() {
+    let in_list = |block: Json| node("list", [node("item", [block])]);
+    let row = |cells: Vec<Vec<Json>>| node("tableRow", cells.into_iter().map(|cell| node("tableCell", cell)));
+    let rule = || node("rule", []);
+    let mut doc = replica(1);
+    let old_rows = [row(vec![vec![rule()]]), row(vec![vec![p("a b")]])];
+    set(&mut doc, &node("doc", [in_list(p("b")), node("table", old_rows)]));
+
+    let quotes = vec![in_list(node("quote", [p("ab"), p("b")])), node("quote", [p("a b")])];
+    let new_rows = [row(vec![vec![p("")], quotes]), row(vec![vec![in_list(p(""))], vec![in_list(rule())]])];
+    set(&mut doc, &node("doc", [node("table", new_rows)]));
+}
+
+/// Regression test: only the first character of a deleted block's remains had been moved, and the write deleted it.
+#[test]
+fn the_remains_of_a_block_stay_in_place_when_their_first_character_is_deleted() {
+    let quote = |block: Json| with_attrs(node("quote", [block]), json!({"level": 0}));
+    let items = |blocks: Vec<Json>| node("list", blocks.into_iter().map(|block| node("item", [block])));
+    let row = |cells: Vec<Vec<Json>>| node("tableRow", cells.into_iter().map(|cell| node("tableCell", cell)));
+    let rule = || node("rule", []);
+    let dot = node("paragraph", [json!({"type": "text", "text": ".", "marks": [{"type": "bold"}]})]);
+    let first_rows = [
+        row(vec![vec![one_row([vec![rule()], vec![p("")]]), p("a b")], vec![p("")]]),
+        row(vec![vec![p("b")], vec![quote(rule())]]),
+    ];
+    let later_rows = [row(vec![vec![p("x\ny")]]), row(vec![vec![rule()]])];
+    let documents = [
+        vec![node("table", first_rows), quote(items(vec![p("b")])), quote(quote(p("b c 😀")))],
+        vec![items(vec![p(""), p("a b")]), quote(p("a b"))],
+        vec![items(vec![p(""), dot]), node("table", later_rows), p("b")],
+        vec![items(vec![p("a b")])],
+        vec![quote(p("b")), p("")],
+    ];
+    write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
+}
+
 /// One user gives a quote the level `new`, while another adds a block to it and gives it the level `concurrent` a little
 /// earlier. The first user then deletes the block that both have seen.
 fn delete_the_block_with_a_changed_attribute([old, new, concurrent]: &[String; 3], blocks: &[&str]) {

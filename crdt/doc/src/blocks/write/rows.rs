@@ -12,7 +12,7 @@ use super::sequence::{Leaf, Part};
 use super::wanted::{Plan, Wanted};
 use super::{marks, remains};
 use crate::api::edit::{Priority, TextMut};
-use crate::blocks::anchors::{add_end, before, block_end, blocks, boundary, coalesce, put};
+use crate::blocks::anchors::{add_end, before, block_end, blocks, boundary, coalesce, exactly, put};
 use crate::blocks::description::Description;
 use crate::blocks::format::{AT, ATOM, BLOCK, MARKER, SLOT, SLOT_CHAR, WAS, split_field_key};
 use crate::blocks::pieces::Kind;
@@ -33,6 +33,7 @@ pub(super) fn write(
     // Marks come first, while all positions are still those of the outline.
     let deleted = remains::mark(text, scope, wanted, leaves);
     mark_moves(text, leaves);
+    keep_slots(text, scope, tree, leaves);
 
     let needs_marker = |index: usize| {
         let (leaf, plan) = (&leaves[index], &tree[leaves[index].node].data);
@@ -120,6 +121,22 @@ fn mark_moves(text: &mut TextMut<'_>, leaves: &[Leaf]) {
             text.without_undo(|text| put(text, AT, slot, anchors, Priority::Lowest));
         } else {
             put(text, AT, slot, anchors, Priority::Now);
+        }
+    }
+}
+
+/// A piece is shown at the slot that its first character names, and a merge can leave its other characters with another.
+/// The edit may make one of those the first of a piece, so the text that stays must name the slot at which it is shown.
+fn keep_slots(text: &mut TextMut<'_>, scope: &Scope<'_>, tree: &Tree<Plan>, leaves: &[Leaf]) {
+    let edited = leaves.iter().filter(|leaf| tree[leaf.node].data.is_given);
+    for part in edited.flat_map(|leaf| &leaf.parts) {
+        if part.moves || part.range.start == scope.pieces()[part.piece].range.start {
+            continue;
+        }
+        let slot = part.slot.as_deref();
+        if string_of(&text.attributes(part.range.start), AT) != slot {
+            let anchors = exactly(text, &part.range);
+            text.without_undo(|text| put(text, AT, slot, anchors, Priority::Lowest));
         }
     }
 }

@@ -109,35 +109,52 @@ fn common_slot(previous: Option<&Part>, part: &Part, scope: &Scope<'_>) -> Optio
     (!is_used).then_some(slot)
 }
 
-/// The places of cells do not depend on the order of their lines, so the cells of a table keep the order that they have.
 fn add_leaves(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>, order: &mut Vec<usize>) {
-    if !tree.is_table(node) {
-        order.extend((tree[node].children.is_empty() && node != ROOT).then_some(node));
-        return tree[node].children.iter().for_each(|child| add_leaves(tree, *child, scope, order));
+    if tree[node].children.is_empty() {
+        if node != ROOT {
+            order.push(node);
+        }
+    } else if tree.is_table(node) {
+        for cell in cells_in_stored_order(tree, node, scope) {
+            add_leaves(tree, cell, scope, order);
+        }
+    } else {
+        for child in &tree[node].children {
+            add_leaves(tree, *child, scope, order);
+        }
     }
-    let cells_of =
-        |row: &usize| if tree[*row].children.is_empty() { vec![*row] } else { tree[*row].children.clone() };
-    let mut cells: Vec<(usize, usize)> = Vec::new();
-    for cell in tree[node].children.iter().flat_map(cells_of) {
-        let has_stayed = |leaf: &usize| {
-            let origin = tree[*leaf].data.origin;
-            *leaf == cell
-                || origin.is_some_and(|origin| {
-                    scope.tree().ancestors(origin).any(|above| Some(above) == tree[cell].data.origin)
-                })
-        };
-        let lines = tree
-            .leaves(cell)
-            .into_iter()
-            .filter(has_stayed)
-            .filter_map(|leaf| scope.line_of(tree[leaf].data.row?));
-        let rank = lines.map(|line| 1 + scope.rank(line.pieces[0])).min();
-        cells.push((rank.or(cells.last().map(|(rank, _)| *rank)).unwrap_or(0), cell));
+}
+
+/// The places of cells do not depend on the order of their lines, so rows and cells keep the order that they have.
+///
+/// The cells of a row stay together. Readers would gather a torn row, and could put one cell among the lines of another.
+fn cells_in_stored_order(tree: &Tree<Plan>, table: usize, scope: &Scope<'_>) -> Vec<usize> {
+    let mut ranked = Vec::new();
+    let mut row_rank = 0;
+    for (index, row) in tree[table].children.iter().enumerate() {
+        let children = &tree[*row].children;
+        let cells = if children.is_empty() { std::slice::from_ref(row) } else { children };
+        let ranks: Vec<_> = cells.iter().map(|cell| rank_of_cell(tree, *cell, scope)).collect();
+        // A new row or cell follows the one before it.
+        row_rank = ranks.iter().flatten().copied().min().unwrap_or(row_rank);
+        let mut cell_rank = 0;
+        for (cell, rank) in cells.iter().zip(ranks) {
+            cell_rank = rank.unwrap_or(cell_rank);
+            ranked.push(((row_rank, index, cell_rank), *cell));
+        }
     }
-    cells.lean_sort_by_key(|(rank, _)| *rank);
-    for (_, cell) in cells {
-        add_leaves(tree, cell, scope, order);
-    }
+    ranked.lean_sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, cell)| cell).collect()
+}
+
+/// The rank of the first line that has stayed in a cell, counted from 1.
+fn rank_of_cell(tree: &Tree<Plan>, cell: usize, scope: &Scope<'_>) -> Option<usize> {
+    let was_in_cell =
+        |origin: usize| scope.tree().ancestors(origin).any(|above| Some(above) == tree[cell].data.origin);
+    let has_stayed = |leaf: &usize| *leaf == cell || tree[*leaf].data.origin.is_some_and(was_in_cell);
+    let stayed = tree.leaves(cell).into_iter().filter(has_stayed);
+    let lines = stayed.filter_map(|leaf| scope.line_of(tree[leaf].data.row?));
+    lines.map(|line| 1 + scope.rank(line.pieces[0])).min()
 }
 
 fn parts_of(plan: &Plan, scope: &Scope<'_>) -> SmallVec<[Part; 2]> {
