@@ -480,6 +480,36 @@ fn the_remains_of_a_block_stay_in_place_when_their_first_character_is_deleted() 
     write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
 }
 
+/// Regression test: two lines named different parents for one list, and the write took away the line that counted.
+#[test]
+fn a_list_keeps_its_place_when_its_first_block_leaves_it_after_a_merge() {
+    let quote = |blocks: Vec<Json>| with_attrs(node("quote", blocks), json!({"level": 0}));
+    let items = |blocks: Vec<Json>| node("list", blocks.into_iter().map(|block| node("item", [block])));
+    let row = |cells: Vec<Vec<Json>>| node("tableRow", cells.into_iter().map(|cell| node("tableCell", cell)));
+    let rule = || node("rule", []);
+    let bold = node("paragraph", [json!({"type": "text", "text": "x\ny.", "marks": [{"type": "bold"}]})]);
+    let rows = [
+        row(vec![vec![one_row([vec![rule()], vec![p("")]]), p("a b")], vec![p("")]]),
+        row(vec![vec![p("b")], vec![quote(vec![rule()])]]),
+    ];
+    let documents = [
+        vec![
+            node("table", rows),
+            quote(vec![items(vec![p("a")]), rule()]),
+            quote(vec![quote(vec![p("a b")])]),
+        ],
+        vec![
+            quote(vec![rule()]),
+            items(vec![items(vec![p("ab"), p("x\ny")]), p("a b")]),
+            quote(vec![p("a b")]),
+        ],
+        vec![items(vec![p("")]), quote(vec![bold])],
+        vec![items(vec![p("x\ny")])],
+        vec![quote(vec![p("b")]), items(vec![p("")])],
+    ];
+    write_over_a_merge_and_undo(&documents.map(|blocks| node("doc", blocks)));
+}
+
 /// One user gives a quote the level `new`, while another adds a block to it and gives it the level `concurrent` a little
 /// earlier. The first user then deletes the block that both have seen.
 fn delete_the_block_with_a_changed_attribute([old, new, concurrent]: &[String; 3], blocks: &[&str]) {

@@ -9,6 +9,7 @@
 //! | `grid`, `identity` | finds the rows, columns, blocks and containers that stay |
 //! | `ancestors` | lists the stored and the wanted ancestors of a node |
 //! | `holders` | the pieces that have the marks for changed fields |
+//! | `copies` | the fields in which the copies of a container disagree |
 //! | `fields` | writes the changed fields, and the descriptions on markers |
 //! | `sequence` | finds what must move |
 //! | `remains` | marks the text of deleted and joined blocks |
@@ -20,6 +21,7 @@
 mod ancestors;
 mod ascending;
 mod characters;
+mod copies;
 mod editor;
 mod fields;
 mod grid;

@@ -10,6 +10,7 @@ use crdt_core::internal::sorted::SortedSet;
 use serde_json::Value as Json;
 
 use super::ancestors::{hidden_parents, named_parents, wanted_parents};
+use super::copies::disputed_fields;
 use super::holders::Holders;
 use super::scope::Scope;
 use super::wanted::{Plan, Wanted};
@@ -45,7 +46,8 @@ pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Want
         let previous = last_child[tree[node].parent].replace(node);
         complete(tree, node, previous, scope);
         decide_joins(tree, node, previous, wanted.is_initial);
-        let changes = changes(tree, node, scope);
+        let disputed = writer.unmarked_disputes(tree, node);
+        let changes = changes(tree, node, scope, &disputed);
         let is_stored =
             tree[node].data.origin.is_some_and(|origin| scope.tree()[origin].data.stored.is_some());
         has_changed[node] = !changes.is_empty();
@@ -89,6 +91,15 @@ struct FieldWriter<'a, 'text> {
 }
 
 impl FieldWriter<'_, '_> {
+    /// The fields of a container whose copies disagree, and that no mark overrides.
+    fn unmarked_disputes(&self, tree: &Tree<Plan>, node: usize) -> SortedSet<String> {
+        if tree[node].children.is_empty() {
+            return SortedSet::new();
+        }
+        let disputed = disputed_fields(tree, node, self.scope).into_iter();
+        disputed.filter(|field| self.holders.of(tree[node].node.id(), field).is_empty()).collect()
+    }
+
     /// The pieces of the stored lines that stay in a container.
     fn kept_pieces(&self, tree: &Tree<Plan>, container: usize) -> Vec<usize> {
         let lines =
@@ -291,14 +302,15 @@ fn decide_joins(tree: &mut Tree<Plan>, node: usize, previous: Option<usize>, is_
     }
 }
 
-fn changes(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>) -> Vec<Change> {
+/// A `disputed` field is written even if it keeps its value, so that it no longer depends on which line comes first.
+fn changes(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>, disputed: &SortedSet<String>) -> Vec<Change> {
     let (branch, mut changes) = (&tree[node], Vec::new());
     let Some((origin, shown)) = branch.data.origin.map(|origin| (origin, &scope.tree()[origin])) else {
         return changes;
     };
     let Some(stored) = &shown.data.stored else { return changes };
+    let json = |value: Option<&Json>| value.map(Json::to_string).unwrap_or_default();
     if (branch.data.is_given || !branch.data.fields.is_empty()) && *stored != branch.node {
-        let json = |value: Option<&Json>| value.map(Json::to_string).unwrap_or_default();
         for field in stored.fields().chain(branch.node.fields()).collect::<SortedSet<_>>() {
             let (old, new) = (stored.get(&field), branch.node.get(&field));
             if old != new {
@@ -311,8 +323,15 @@ fn changes(tree: &Tree<Plan>, node: usize, scope: &Scope<'_>) -> Vec<Change> {
             }
         }
     }
+    for field in disputed.iter().filter(|field| *field != PARENTS) {
+        if changes.iter().all(|change| change.field != *field) {
+            let value = json(stored.get(field));
+            changes.push(Change { field: field.clone(), old: value.clone(), new: value, is_repair: true });
+        }
+    }
     let parent = branch.data.unknown.last().unwrap_or(&tree[branch.parent].node).id();
-    if shown.data.stored_parent.as_ref().map_or("", |parent| parent.id()) != parent {
+    let stored_parent = shown.data.stored_parent.as_ref().map_or("", |parent| parent.id());
+    if stored_parent != parent || disputed.contains(PARENTS) {
         let [old, new] = [named_parents(scope, origin), wanted_parents(tree, node)]
             .map(|parents| parents_to_json(&without_starts(parents)).to_string());
         changes.push(Change {
