@@ -87,6 +87,38 @@ fn deltas_that_wait_for_each_other_are_requested_together() {
     assert_eq!(net.version(2, &form).total(), 8);
 }
 
+/// Regression test: a reset has a derived author, which no link had pruned, so it travelled without its transaction.
+#[test]
+fn a_derived_event_travels_with_its_transaction() {
+    let form: DocId = "form".parse().unwrap();
+    let vote = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.counter("votes").add(1));
+    let mut net = Network::new((0..3).map(daemon), NoRefusals);
+    for (ends, latency) in [([0, 1], 5), ([0, 2], 20), ([1, 2], 20)] {
+        net.connect(ends, latency);
+    }
+    // Node 2 learns to get the events of node 0 only from there.
+    for _ in 0..2 {
+        net.edit(0, &form, Kind::DOC, vote);
+        net.run(2_000);
+    }
+
+    // The next transaction of node 0 reaches only node 1, because the direct link fails.
+    let next_round = |doc: &mut AnyDoc| {
+        doc.as_doc_mut().unwrap().transact(0, |tx| {
+            tx.counter("votes").reset();
+            tx.put("round", 2);
+        });
+    };
+    net.nodes[0].edit(net.now, &form, Kind::DOC, next_round).unwrap();
+    let delta = net.nodes[0].doc(&form).unwrap().delta_since(&net.version(1, &form));
+    assert_eq!(delta.spans.len(), 2);
+    net.nodes[1].apply(net.now, &form, Kind::DOC, &delta).unwrap();
+    net.settle(1);
+    net.cut(1);
+    net.run(25);
+    assert_eq!(net.version(2, &form), net.version(0, &form));
+}
+
 /// Random edits of several writers who sometimes sync.
 struct Session {
     sort: Sort,

@@ -48,9 +48,10 @@ fn check(seed: u64) {
 }
 
 /// Regression test: with the seeds 21 and 63, a node refused an honest delta, and gave the document up on that link.
+/// With the seed 464, a node got a derived event without its transaction.
 #[test]
 fn documents_converge_promptly_and_without_a_refusal() {
-    for seed in [14, 21, 63] {
+    for seed in [14, 21, 63, 464] {
         check(seed);
     }
 }

@@ -29,7 +29,7 @@ const YJS_TEMPLATE: ReplicaId = ReplicaId::from_u128(0x3ad1_5f26_9c0e_4b77 << 64
 
 /// Whether unrelated documents may both have events of this id. That is true of derived ids, such as those of initial
 /// content and of flags, and of the ids that describe the type of a typed document.
-fn is_common(writer: ReplicaId) -> bool {
+pub(crate) fn is_common(writer: ReplicaId) -> bool {
     let bytes = writer.as_bytes();
     bytes.starts_with(&[0, 0, 0xde]) || bytes.starts_with(b"\xfftyp") || writer == YJS_TEMPLATE
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crdt_core::Span;
 
+use crate::docs::tombstone::is_common;
 use crate::docs::{DocSlot, Docs, events};
 use crate::io::Outputs;
 use crate::link::summaries::MAX_WRITERS_OF_OLDER_PEERS;
@@ -130,7 +131,10 @@ impl Link {
         let (mut spans, atomic) = state.begin_delta(slot);
         let (missing_authors, missing_events) = (spans.len(), events(&spans));
         let is_pruned = |span: &Span| self.tree.is_pruned_by_peer(span.replica);
-        if !atomic || spans.iter().all(is_pruned) {
+        // A derived event, such as the reset of a counter, belongs to a transaction of another author. If that author
+        // were left out, the peer would show a part of the transaction.
+        let is_divisible = !atomic && !spans.iter().any(|span| is_common(span.replica));
+        if is_divisible || spans.iter().all(is_pruned) {
             spans.retain(|span| !is_pruned(span));
         }
         let has_all_authors = spans.len() == missing_authors;
