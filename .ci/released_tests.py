@@ -1,6 +1,6 @@
 """Runs a release's own tests, unchanged, against the current code. `.ci/compatibility` builds what they need first.
 
-A test may fail only if released-failures.txt lists it.
+A test may fail only if released-failures.txt lists it. Test files that a later release has unchanged are left to that one.
 """
 
 import argparse
@@ -25,6 +25,9 @@ CLIENTS = "sync-daemon/tests/clients"
 RUST_RESULT = re.compile(r"^test (.+) \.\.\. (ok|FAILED)$", re.MULTILINE)
 # A result in Node's TAP output, and the block of details below it.
 NODE_RESULT = re.compile(r"^( *)(ok|not ok) \d+ - ([^\n]*)\n(.*?)^\1  \.\.\.$", re.MULTILINE | re.DOTALL)
+# A test file with one of these runs the samples of its release's manual, or its examples.
+READS_MANUAL = re.compile(r"docs/|examples/|README|support/(manual|shell)")
+MANUAL = ("README.md", "docs", "examples")
 # Stands for the name of a test if a suite fails to compile, crashes, or has no tests.
 WHOLE_SUITE = "(the whole suite)"
 
@@ -49,7 +52,7 @@ class Suite:
         # A listed failure must not hide a crash that has kept the later tests from running.
         has_summary = re.search(r"^(test result: |# tests )", output, re.MULTILINE) is not None
         is_explained = ended.returncode == 0 or bool(failed)
-        has_tests = bool(results) or " # SKIP" in output
+        has_tests = bool(results) or " # SKIP" in output or "--skip" in self.command
         if not (has_tests and has_summary and is_explained):
             failed.append(WHOLE_SUITE)
         return passed, failed
@@ -85,31 +88,67 @@ def overlay(release: str, tree: Path, released_paths: list[str]) -> None:
     unpack(release, tree, *released_paths)
 
 
+def object_ids(release: str, *paths: str) -> str:
+    """Git's ids of these files and folders in a release. They are equal in two releases if the contents are."""
+    return subprocess.check_output(["git", "ls-tree", release, "--", *paths], cwd=ROOT, text=True)
+
+
+def is_repeated(release: str, later: list[str], *paths: str) -> bool:
+    """Whether one of the later releases has the same content at these paths."""
+    own = object_ids(release, *paths)
+    return any(object_ids(other, *paths) == own for other in later)
+
+
 def cargo_test(*arguments: str) -> list[str]:
     return ["cargo", "test", "--workspace", "--no-fail-fast", "--target-dir", str(TARGET), *arguments]
 
 
-def rust_suites(release: str, tree: Path) -> list[Suite]:
+def module_filters(release: str, later: list[str], tree: Path, folder: str) -> list[str] | None:
+    """The arguments that leave out the repeated modules of a test program; `None` if all of it is repeated."""
+    if is_repeated(release, later, folder):
+        return None
+    modules = sorted(file.stem for file in (tree / folder).glob("*.rs") if file.stem != "main")
+    repeated = [name for name in modules if is_repeated(release, later, f"{folder}/{name}.rs", f"{folder}/{name}")]
+    changed_files = [
+        file for name in modules if name not in repeated for file in (tree / folder).glob(f"{name}/**/*.rs")
+    ]
+    changed = [name for name in modules if name not in repeated] + [file.stem for file in changed_files]
+
+    filters = []
+    for name in repeated:
+        # A filter matches anywhere in the path of a test, so `text::` would also leave out `rich_text::`.
+        if not any(other.endswith(name) for other in changed):
+            filters += ["--skip", f"{name}::"]
+    return filters
+
+
+def rust_suites(release: str, later: list[str], tree: Path) -> list[Suite]:
     overlay(release, tree, [f"{crate}/tests/" for crate in TESTED_CRATES])
     suites = []
     for crate in TESTED_CRATES:
         for main in sorted((tree / crate).glob("tests/*/main.rs")):
             program = main.parent.name
+            folder = f"{crate}/tests/{program}"
+            filters = module_filters(release, later, tree, folder)
+            if filters is None:
+                continue
             # Under its own name, the program would replace the current one in the target folder.
             target = f"released-{release}-{program}"
             with (tree / crate / "Cargo.toml").open("a") as manifest:
                 manifest.write(f'\n[[test]]\nname = "{target}"\npath = "tests/{program}/main.rs"\n')
-            suites.append(Suite(f"{crate}/tests/{program}", cargo_test("--test", target), tree))
+            suites.append(Suite(folder, cargo_test("--test", target, "--", *filters), tree))
     return suites
 
 
-def manual_suites(release: str, tree: Path) -> list[Suite]:
+def manual_suites(release: str, later: list[str], tree: Path) -> list[Suite]:
     """The samples in Rust. The tests of the package and of the clients run the others."""
+    if is_repeated(release, later, *MANUAL):
+        return []
     overlay(release, tree, ["README.md", "docs/", "manual-tests/src/"])
     return [Suite("manual-tests", cargo_test("--doc", "--", "manual-tests/"), tree)]
 
 
-def node_suites(release: str, tree: Path, package: str, pattern: str) -> list[Suite]:
+def node_suites(release: str, later: list[str], tree: Path, package: str, pattern: str) -> list[Suite]:
     """Gives the release's tests their own dependencies, and the current build of the npm package."""
     installed = tree / "installed"
     if not installed.exists():
@@ -126,22 +165,26 @@ def node_suites(release: str, tree: Path, package: str, pattern: str) -> list[Su
 
     suites = []
     for file in sorted((tree / package).glob(pattern)):
+        name = str(file.relative_to(tree))
+        inputs = MANUAL if READS_MANUAL.search(file.read_text()) else ()
+        if is_repeated(release, later, name, *inputs):
+            continue
         # With --test, a parent process would print a summary even after a crash.
         command = ["node", "--test-force-exit", "--test-reporter=tap", str(file)]
-        suites.append(Suite(str(file.relative_to(tree)), command, tree / package))
+        suites.append(Suite(name, command, tree / package))
     return suites
 
 
-def suites_of(release: str, area: str, home: Path, scratch: Path) -> list[Suite]:
+def suites_of(release: str, later: list[str], area: str, home: Path, scratch: Path) -> list[Suite]:
     # Rust sources must lie outside the target folder. Cargo would go on watching a copy in there instead of the
     # checkout, and later builds would miss edits.
     if area == "rust":
-        return rust_suites(release, scratch)
+        return rust_suites(release, later, scratch)
     if area == "manual":
-        return manual_suites(release, scratch)
+        return manual_suites(release, later, scratch)
     if area == "npm":
-        return node_suites(release, home / "node-tests", "js", "tests/*.test.mjs")
-    return node_suites(release, home / "node-tests", CLIENTS, "*.test.mjs")
+        return node_suites(release, later, home / "node-tests", "js", "tests/*.test.mjs")
+    return node_suites(release, later, home / "node-tests", CLIENTS, "*.test.mjs")
 
 
 def listed_failures(release: str) -> set[tuple[str, str]]:
@@ -187,13 +230,14 @@ def main(scratch: Path) -> None:
     parser.add_argument("release", help="its commit")
     parser.add_argument("area", choices=["rust", "manual", "npm", "clients"])
     parser.add_argument("pattern", nargs="?", default="", help="a regular expression that selects suites by their paths")
+    parser.add_argument("--later", nargs="*", default=[], help="the later releases whose tests are run too")
     arguments = parser.parse_args()
 
     listed = listed_failures(arguments.release)
     home = TARGET / "released" / arguments.release
-    suites = suites_of(arguments.release, arguments.area, home, scratch)
+    suites = suites_of(arguments.release, arguments.later, arguments.area, home, scratch)
     selected = [suite for suite in suites if re.search(arguments.pattern, suite.name)]
-    if not selected:
+    if not selected and not arguments.later:
         sys.exit(f"no suite of {arguments.release} matches {arguments.pattern!r}")
     if not run_all(selected, listed, home / "logs"):
         sys.exit(f"tests of {arguments.release} fail on the current code")
