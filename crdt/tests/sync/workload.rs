@@ -76,6 +76,8 @@ pub(crate) fn view(doc: &AnyDoc) -> String {
     match doc {
         AnyDoc::Doc(doc) => format!("{} {:?} {:?}", doc.value(), doc.to_delta("k"), doc.trash()),
         AnyDoc::Typed(doc) => doc.view(Poll::view).unwrap(),
+        // Yjs does not record the class of a root, so a text that has been emptied can read as an empty array.
+        AnyDoc::Yjs(_) => doc.value().to_string().replace(r#""text":[]"#, r#""text":"""#),
         other => other.value().to_string(),
     }
 }
