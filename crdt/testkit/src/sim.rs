@@ -309,6 +309,7 @@ impl<'a, C: Content> Run<'a, C> {
         self.choose_writers();
         let (mut quiet, mut churn, mut killed, mut calm) = Default::default();
         if plan.edits > 0 {
+            // The first edits of a writer are flooded, so the stages are measured only after its tree has formed.
             progress("warm up");
             self.warm_up()?;
             progress("quiet");
@@ -319,6 +320,7 @@ impl<'a, C: Content> Run<'a, C> {
             for p in self.rng.sample(nodes, nodes * plan.kill_percent.min(100) / 100) {
                 self.net.stop(p);
             }
+            // Some writers may be among the stopped nodes, and the trees must form again without those nodes.
             self.choose_writers();
             self.pass(2_000)?;
             self.warm_up()?;
@@ -330,12 +332,14 @@ impl<'a, C: Content> Run<'a, C> {
         let settled_ms = self.settle(10)?;
         self.check()?;
         if plan.edits > 0 {
+            // This stage shows whether the faults have left the network slower than it was in the quiet one.
             progress("calm");
             self.warm_up()?;
             calm = self.stage()?;
             self.check()?;
         }
         reach_if(self.net.traffic().events_again > 0, net::RECEIVED_TWICE);
+        // An edit is lost if no surviving node has it, so the total comes from what the writers wrote.
         let edits: u64 = self.net.truth.values().map(VersionVector::total).sum();
         Ok(Report {
             links,
