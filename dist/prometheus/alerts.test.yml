@@ -118,6 +118,20 @@ tests:
               summary: a has damaged documents
               description: No peer has repaired them. `sync-daemon status` lists them.
 
+  - name: MeshCannotHeal
+    interval: 1m
+    input_series:
+      - { series: 'sync_daemon_mesh_problems{instance="a"}', values: 0 2x39 }
+    alert_rule_test:
+      - { alertname: SyncDaemonMeshCannotHeal, eval_time: 30m }
+      - alertname: SyncDaemonMeshCannotHeal
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: The mesh of a may not heal when a member fails
+              description: Some members cannot be dialed. `sync-daemon status` names them, with the cause.
+
   - name: DocumentsStuck
     interval: 1m
     input_series:

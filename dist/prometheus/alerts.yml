@@ -119,6 +119,14 @@ groups:
           summary: "{{ $labels.peer }} is behind {{ $labels.instance }}"
           description: The oldest edit that it has not confirmed is {{ $value | humanizeDuration }} old.
 
+      - alert: SyncDaemonMeshCannotHeal
+        expr: sync_daemon_mesh_problems > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The mesh of {{ $labels.instance }} may not heal when a member fails"
+          description: Some members cannot be dialed. `sync-daemon status` names them, with the cause.
+
       - alert: SyncDaemonDocumentsStuck
         expr: sync_daemon_documents_stuck > 0
         for: 5m

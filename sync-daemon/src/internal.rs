@@ -11,6 +11,7 @@ pub use sync_daemon_services::internal::versions::diff;
 #[doc(no_inline)]
 pub use {
     sync_daemon_engine::internal::net::{greeting::cluster_name, pulse, size},
+    sync_daemon_engine::internal::peers::forget as forget_peers,
     sync_daemon_server::internal::{ReloadReport, ReloadRequest},
     sync_daemon_services::internal::auth::read_text,
     sync_daemon_services::internal::devices::{

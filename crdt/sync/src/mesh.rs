@@ -6,19 +6,19 @@
 //!
 //! A member does this for each of its prefixes, among those that carry all of that prefix. No document therefore depends on
 //! a member that does not carry it.
+//!
+//! How the offers spread is up to the caller. A daemon has them in its table of members.
 
-mod directory;
+mod offer;
 #[cfg(test)]
 mod tests;
-
-use std::sync::Arc;
 
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 
 use crate::jitter::Jitter;
 use crate::{Interest, LinkId, Millis};
-pub use directory::{Directory, Offer};
-use directory::{Entry, RINGS, hash, places};
+pub use offer::Offer;
+use offer::{Entry, RINGS, hash, places};
 
 /// How many of the members that share a seed stay linked to it in any case.
 const SEED_LINKS: usize = 8;
@@ -73,26 +73,24 @@ struct Choice {
 #[derive(Debug)]
 pub struct Mesh {
     address: String,
-    store: String,
-    name: String,
     places: [u64; RINGS],
     interest: Interest,
     seeds: Vec<String>,
-    directory: Directory,
+    /// The names of further documents for which it needs links.
+    sought: Vec<String>,
+    /// The offers by their addresses, including this member's own.
+    offers: SortedMap<String, Entry>,
     links: SortedMap<LinkId, Link>,
     /// The dials that have not ended, and those of them that are being closed on purpose.
     dials: SortedSet<String>,
     closing: SortedSet<String>,
     /// The members that did not answer, with the time of the last attempt.
     absent: SortedMap<String, Millis>,
-    /// The members that are retried although no ring needs them.
-    missed: Vec<String>,
+    /// Those of them that a ring needs.
+    skipped: SortedSet<String>,
     last_loss: Millis,
     retry_at: Option<Millis>,
-    is_offering: bool,
-    /// This doubles with each offer, because two daemons that claim one address outbid each other.
-    offer_pause: Millis,
-    offer_at: Millis,
+    is_accepted: bool,
     jitter: Jitter,
 }
 
@@ -103,74 +101,61 @@ impl Mesh {
             places: places(&address),
             jitter: Jitter::new(hash(&address)),
             address,
-            store: String::new(),
-            name: String::new(),
             interest,
             seeds: Vec::new(),
-            directory: Directory::default(),
+            sought: Vec::new(),
+            offers: SortedMap::new(),
             links: SortedMap::new(),
             dials: SortedSet::new(),
             closing: SortedSet::new(),
             absent: SortedMap::new(),
-            missed: Vec::new(),
+            skipped: SortedSet::new(),
             last_loss: 0,
             retry_at: None,
-            is_offering: false,
-            offer_pause: MIN_PAUSE,
-            offer_at: 0,
+            is_accepted: false,
         }
     }
 
-    /// Adds the id of this member's store and its name to its offer.
-    pub fn with_identity(self, store: String, name: String) -> Self {
-        Mesh { store, name, ..self }
-    }
-
-    /// Withdraws the offers of the member with this store. They then carry no prefix, so nobody dials them.
-    pub fn retire(&mut self, store: &str) {
-        let offers = Vec::from_iter(self.directory.since(0).filter(|offer| offer.store == store).cloned());
-        for offer in offers {
-            let serial = self.directory.next_serial();
-            let withdrawal =
-                Offer { serial, address: offer.address.clone(), is_retired: true, ..Offer::default() };
-            self.directory.insert(&Arc::new(withdrawal));
+    /// What this member would offer to the others. Once it does, the offer comes back through
+    /// [`handle_offer`](Self::handle_offer).
+    pub fn own_offer(&self) -> Offer {
+        let seeds = SortedSet::from_iter(self.seeds.iter().map(|seed| hash(seed)));
+        Offer {
+            serial: 0,
+            address: self.address.clone(),
+            prefixes: self.interest.outermost().into_iter().map(str::to_owned).collect(),
+            seeds: seeds.into_iter().collect(),
         }
     }
 
-    /// The offers to pass on to neighbours, and to keep across a restart.
-    pub fn directory(&self) -> &Directory {
-        &self.directory
-    }
-
-    /// Offers this member's address from now on.
-    pub fn begin_offering(&mut self) {
-        self.is_offering = true;
+    /// Says whether the others have accepted this member's token. Until then it dials them itself, in order to show it.
+    pub fn set_accepted(&mut self, is_accepted: bool) {
+        self.is_accepted = is_accepted;
     }
 
     /// Names the configured peers that this member may also reach through others.
     pub fn set_seeds(&mut self, seeds: Vec<String>) {
-        if self.seeds != seeds {
-            self.seeds = seeds;
-            self.offer_pause = MIN_PAUSE;
-            self.offer_at = 0;
-        }
+        self.seeds = seeds;
     }
 
-    /// Names the members that the shell reports as missing. One that comes back may choose other neighbours, so only
-    /// dialing it can end that report.
-    pub fn set_missed(&mut self, now: Millis, addresses: Vec<String>) {
-        if addresses.iter().any(|address| !self.missed.contains(address)) {
-            self.last_loss = now;
-            self.retry_at = None;
-        }
-        self.missed = addresses;
+    /// Names documents that this member does not carry, but for which it needs a link to a member that does.
+    pub fn set_sought(&mut self, names: Vec<String>) {
+        self.sought = names;
     }
 
-    /// Takes an offer from a trusted source.
-    pub fn handle_offer(&mut self, offer: &Arc<Offer>) {
-        if self.directory.insert(offer) {
-            self.absent.remove(&offer.address);
+    /// Takes an offer from a trusted source. It replaces an earlier one for its address.
+    pub fn handle_offer(&mut self, offer: &Offer) {
+        if self.offers.get(&offer.address).is_some_and(|known| known.offer == *offer) {
+            return;
         }
+        self.absent.remove(&offer.address);
+        let entry = Entry { offer: offer.clone(), places: places(&offer.address) };
+        self.offers.insert(offer.address.clone(), entry);
+    }
+
+    /// Forgets the offers whose addresses fail a test.
+    pub fn retain_offers(&mut self, is_offered: impl Fn(&str) -> bool) {
+        self.offers.retain(|address, _| is_offered(address));
     }
 
     /// Takes note of a link to a daemon, with its address if it is a trusted member.
@@ -204,19 +189,26 @@ impl Mesh {
 
     /// When to poll although nothing has happened. A whole mesh has no deadline.
     pub fn next_deadline(&self) -> Option<Millis> {
-        let offer_at = self.owes_offer().then_some(self.offer_at);
-        offer_at.into_iter().chain(self.retry_at).min()
+        self.retry_at
+    }
+
+    /// Whether the last poll has wanted a link to this address, which has not answered.
+    pub fn has_skipped(&self, address: &str) -> bool {
+        self.skipped.contains(address)
+    }
+
+    /// Whether a member is being dialed that has neither answered nor been skipped.
+    pub fn is_dialing(&self) -> bool {
+        let is_pending = |address: &String| {
+            let has_ended = self.absent.contains_key(address) || self.closing.contains(address);
+            !has_ended && !self.has_link(address, Origin::Learned)
+        };
+        self.dials.iter().any(is_pending)
     }
 
     /// Returns what to do now.
     pub fn poll(&mut self, now: Millis) -> Vec<Action> {
-        if self.owes_offer() && self.offer_at <= now {
-            let offer = self.own_offer(self.directory.next_serial());
-            self.directory.insert(&Arc::new(offer));
-            self.offer_at = now.saturating_add(self.offer_pause);
-            self.offer_pause = self.offer_pause.saturating_mul(2);
-        }
-        self.absent.retain(|address, _| self.directory.get(address).is_some());
+        self.absent.retain(|address, _| self.offers.contains_key(address));
         let mut choice = Choice::default();
         for prefix in self.prefixes() {
             for ring in 0..RINGS {
@@ -224,13 +216,8 @@ impl Mesh {
             }
         }
         let mut actions = self.close_all_but(&choice.keep);
-        for address in self.missed.iter().filter(|address| **address != self.address) {
-            let is_linked = self.linked().any(|entry| entry.offer.address == *address);
-            if !is_linked && self.directory.get(address).is_some() {
-                choice.skipped.insert(address.clone());
-            }
-        }
-        let retry = self.due_retry(now, choice.skipped);
+        self.skipped = choice.skipped;
+        let retry = self.due_retry(now);
         for address in choice.dial.into_iter().chain(retry) {
             if self.dials.insert(address.clone()) {
                 actions.push(Action::Dial { is_retry: self.absent.contains_key(&address), address });
@@ -243,7 +230,7 @@ impl Mesh {
     /// or relies on a still higher one, so a path remains.
     pub fn spare_seeds(&self) -> Vec<String> {
         // Nobody relies on a member without an offer, so it has the lowest rank.
-        let rank = self.directory.get(&self.address).map(|own| own.places);
+        let rank = self.offers.get(&self.address).map(|own| own.places);
         let is_spare = |seed: &&String| {
             let seed = hash(seed);
             let stands_in = |entry: &&Entry| Some(entry.places) > rank && entry.offer.seeds.contains(&seed);
@@ -251,40 +238,24 @@ impl Mesh {
                 let others = self.linked().filter(|entry| !self.has_link(&entry.offer.address, Origin::Seed));
                 others.filter(stands_in).any(|entry| entry.offer.carries(prefix))
             };
-            let is_crowded = self.directory.entries().filter(stands_in).nth(SEED_LINKS - 1).is_some();
+            let is_crowded = self.offers.values().filter(stands_in).nth(SEED_LINKS - 1).is_some();
             is_crowded && self.prefixes().all(has_path)
         };
         self.seeds.iter().filter(is_spare).cloned().collect()
     }
 
-    fn own_offer(&self, serial: u64) -> Offer {
-        let seeds = SortedSet::from_iter(self.seeds.iter().map(|seed| hash(seed)));
-        Offer {
-            serial,
-            address: self.address.clone(),
-            prefixes: self.interest.outermost().into_iter().map(str::to_owned).collect(),
-            seeds: seeds.into_iter().collect(),
-            store: self.store.clone(),
-            name: self.name.clone(),
-            is_retired: false,
-        }
-    }
-
-    fn owes_offer(&self) -> bool {
-        let is_current = |known: &Entry| *known.offer == self.own_offer(known.offer.serial);
-        self.is_offering && !self.directory.get(&self.address).is_some_and(is_current)
-    }
-
     /// What this member needs links for. A single name counts as a prefix.
     fn prefixes(&self) -> impl Iterator<Item = &str> {
-        self.interest.outermost().into_iter().chain(self.interest.names.iter().map(|name| name.as_str()))
+        let names = self.interest.names.iter().map(|name| name.as_str());
+        let sought = self.sought.iter().map(String::as_str);
+        self.interest.outermost().into_iter().chain(names).chain(sought)
     }
 
-    /// The other members to which there is a link. One that does not offer itself yet must dial, to show its token.
+    /// The other members to which there is a link. One that has not been accepted yet must dial, to show its token.
     fn linked(&self) -> impl Iterator<Item = &Entry> {
-        let links = self.links.values().filter(|link| self.is_offering || link.origin != Origin::Incoming);
+        let links = self.links.values().filter(|link| self.is_accepted || link.origin != Origin::Incoming);
         let members = links.filter_map(|link| link.member.as_deref());
-        members.filter(|member| *member != self.address).filter_map(|member| self.directory.get(member))
+        members.filter(|member| *member != self.address).filter_map(|member| self.offers.get(member))
     }
 
     fn has_link(&self, member: &str, origin: Origin) -> bool {
@@ -299,7 +270,7 @@ impl Mesh {
         choice.keep.extend(nearest.map(|entry| entry.offer.address.clone()));
 
         let gap = 1..nearest.map_or(u64::MAX, distance);
-        let nearer = self.directory.entries().filter(|entry| gap.contains(&distance(entry))).filter(carries);
+        let nearer = self.offers.values().filter(|entry| gap.contains(&distance(entry))).filter(carries);
         let nearer = SortedMap::from_iter(nearer.map(|entry| (distance(entry), &entry.offer.address)));
         let mut skipped = 0;
         let mut dialed = 0;
@@ -323,7 +294,7 @@ impl Mesh {
         let mut actions = Vec::new();
         for (link, member) in learned {
             // Of two members that have dialed each other, only one may give way.
-            let gives_way = self.is_offering && self.address > member;
+            let gives_way = self.is_accepted && self.address > member;
             let is_double =
                 self.has_link(&member, Origin::Seed) || gives_way && self.has_link(&member, Origin::Incoming);
             if self.dials.contains(&member) && (is_double || !keep.contains(&member)) {
@@ -336,8 +307,8 @@ impl Mesh {
     }
 
     /// The skipped member whose turn has come. The pauses grow with the time since the last loss.
-    fn due_retry(&mut self, now: Millis, skipped: SortedSet<String>) -> Option<String> {
-        if skipped.is_empty() {
+    fn due_retry(&mut self, now: Millis) -> Option<String> {
+        if self.skipped.is_empty() {
             self.retry_at = None;
             return None;
         }
@@ -348,7 +319,7 @@ impl Mesh {
         let longest = if self.links.is_empty() { MAX_PAUSE_WITHOUT_LINKS } else { MAX_PAUSE };
         let pause = (now.saturating_sub(self.last_loss) / 8).clamp(MIN_PAUSE, longest);
         self.retry_at = Some(now.saturating_add(self.jitter.jitter(pause)));
-        let waiting = skipped.into_iter().filter(|address| is_due && !self.dials.contains(address));
-        waiting.min_by_key(|address| self.absent.get(address).copied())
+        let waiting = self.skipped.iter().filter(|address| is_due && !self.dials.contains(*address));
+        waiting.min_by_key(|address| self.absent.get(*address).copied()).cloned()
     }
 }

@@ -1,6 +1,7 @@
 //! Access tokens, and the permissions that a connection has been granted.
 
 pub mod belonging;
+pub mod identity;
 pub(crate) mod link;
 
 use std::fmt;
@@ -31,6 +32,14 @@ impl From<&str> for AccessToken {
 }
 
 impl AccessToken {
+    /// The header and the claims of a JSON Web Token, and its signature. All of any other token may be secret.
+    fn signed_parts(&self) -> Option<(&str, Vec<u8>)> {
+        let (signed, signature) = self.0.rsplit_once('.')?;
+        let signature = data_encoding::BASE64URL_NOPAD.decode(signature.as_bytes()).ok()?;
+        (signed.starts_with("ey") && signed.contains('.') && !signature.is_empty())
+            .then_some((signed, signature))
+    }
+
     /// The value of an `Authorization` header.
     pub(crate) fn bearer(&self) -> Option<http::HeaderValue> {
         let mut value = http::HeaderValue::try_from(format!("Bearer {self}")).ok()?;

@@ -25,6 +25,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
+use crate::access::Granted;
 use crate::lane::Lanes;
 use crate::lane::driver::Command;
 use crate::neighbours::Channel;
@@ -128,6 +129,13 @@ impl Pipe {
 
     pub(crate) fn wire(&self) -> &Arc<Wire> {
         &self.wire
+    }
+
+    /// Sets the permissions of a peer that has just been dialed. Once the wire is shared, they no longer change.
+    pub(crate) fn grant(&mut self, granted: Granted) {
+        if let Some(wire) = Arc::get_mut(&mut self.wire) {
+            wire.grant(granted);
+        }
     }
 
     /// Records that a message is complete.

@@ -202,7 +202,7 @@ impl Dialer {
     }
 
     /// Opens a WebSocket connection with these further headers. A path such as `/crdt` may be the endpoint itself or a
-    /// prefix, so it is tried as both.
+    /// prefix, so it is tried as both. The other side may do nothing until it is [granted](Pipe::grant) more.
     pub(crate) async fn connect(&self, target: &Target, headers: &HeaderMap) -> Result<Upgraded, Error> {
         match (self.connect_to(target, target.url(), headers).await, target.url_under_prefix()) {
             (Err(Error::Http(reply)), Some(url)) if is_not_an_endpoint(reply.status()) => {
@@ -215,7 +215,7 @@ impl Dialer {
     async fn connect_to(&self, target: &Target, url: String, headers: &HeaderMap) -> Result<Upgraded, Error> {
         let Stream { address, reader, writer } =
             self.only_for(target).open(target.name(), target.port(), target.is_tls()).await?;
-        let upgraded = upgrade(reader, writer, Granted::everything(), &url, headers).await?;
+        let upgraded = upgrade(reader, writer, Granted::default(), &url, headers).await?;
         self.note_answer(address);
         Ok(upgraded)
     }

@@ -203,6 +203,7 @@ impl Engine {
 
     /// Tells the lanes to save their edits and to end.
     pub async fn stop_lanes(&self) {
+        self.members.close().await;
         for lane in self.documents.lanes().all() {
             let _ = lane.send(Command::Stop).await; // fails only for a lane that has stopped
         }

@@ -1,31 +1,49 @@
-//! [`Members`]: remembers the daemons that have been linked to this one, so that one which has died is missed.
+//! [`Members`]: the daemons that belong with this one, so that one which has died is missed.
 //!
-//! A member is a store, so a restart or a new name changes nothing, and a whole fleet is one member.
+//! They are the rows of one table. In a [mesh](crate::peers::mesh), the table is replicated, and has the addresses to dial.
+//! Without one, it has only the sites that have dialed this daemon or its fleet.
+//!
+//! | module | job |
+//! |---|---|
+//! | `entry`, `table` | the replicated data type |
+//! | `directory` | keeps the table true to what this daemon knows, and finds out who is connected |
+//! | `sightings` | when each member was last seen |
+//! | `offers` | the table as release 0.5.0 knows it |
+//! | `saved` | keeps the table in the data directory or the database |
 
-mod roster;
+mod directory;
+mod entry;
+mod offers;
+mod saved;
+mod sightings;
+mod table;
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdt::internal::sorted::{SortedMap, SortedSet};
+use crdt::sync::Config;
 use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_store::internal::platform::wall_clock_ms;
 use sync_daemon_store::internal::throttle::warn_throttled;
-use tokio::sync::Notify;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::neighbours::{Neighbour, Neighbours};
-use crate::peers::Peers;
+use crate::net::greeting::RELEASE;
 use crate::status::MemberStatus;
 use crate::store_handle::StoreHandle;
 use crate::tasks::Tasks;
-use roster::{MAX_MEMBERS, Roster};
+pub(crate) use directory::{Author, Directory, Report, Standing};
+pub(crate) use entry::{Daemon, Entries, Failure, Offered};
+pub(crate) use offers::Offer;
+pub(crate) use saved::forget;
+use saved::{HEARTBEAT_EVERY, Saved, Scope};
 
-/// How often the store learns that the linked members are still there.
-const SAVE_EVERY: Duration = Duration::from_secs(60);
-/// How long a database has to answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The pause after a save, in which a burst of changes accumulates.
+const SAVE_PAUSE: Duration = Duration::from_millis(200);
+/// How long a daemon that is stopping waits for its database.
+const CLOSE_WITHIN: Duration = Duration::from_secs(1);
 
 /// Why a member was not retired.
 #[derive(Debug, thiserror::Error)]
@@ -34,8 +52,8 @@ pub enum RetireError {
     /// No member has that name or id.
     #[error("this daemon has no such member; `sync-daemon status` shows those that are missing")]
     Unknown,
-    /// The member is linked, and would be remembered again at once.
-    #[error("that member is connected; stop it first, or run `sync-daemon peers remove` on it")]
+    /// The member is connected, and would be remembered again at once.
+    #[error("that member is connected; stop it first, or revoke its access token")]
     Connected,
     /// Several missing members have that name.
     #[error("several missing members have that name; use the id that `sync-daemon status` shows")]
@@ -43,6 +61,21 @@ pub enum RetireError {
     /// The store has failed or is away. The member may have been retired nevertheless.
     #[error(transparent)]
     Store(#[from] PeerError),
+    /// The other members of the mesh would not take this daemon's word for it.
+    #[error(
+        "this daemon's own access token is limited; retire the member on one that may write all documents"
+    )]
+    Limited,
+}
+
+/// What the list of members depends on.
+pub(crate) struct Setup<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) store: &'a StoreHandle,
+    pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) is_mesh: bool,
+    pub(crate) cluster: Option<&'a str>,
+    pub(crate) requires_tokens: bool,
 }
 
 /// The remembered daemons. Clones share their state.
@@ -52,129 +85,149 @@ pub struct Members(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     store: StoreHandle,
-    peers: Peers,
-    roster: Mutex<Roster>,
-    changed: Notify,
-    /// Held while the store is read or written, so that an older record never replaces a newer one.
-    turn: tokio::sync::Mutex<()>,
+    is_mesh: bool,
+    state: Mutex<State>,
+    changed: watch::Sender<()>,
+    /// Held while the store is read or written, so that an older state never replaces a newer one.
+    saved: tokio::sync::Mutex<Saved>,
+}
+
+#[derive(Debug)]
+struct State {
+    directory: Directory,
+    /// A refresh goes through all members, so one is made for many changes, and only when somebody reads.
+    is_stale: bool,
+}
+
+/// Counts a link until it is dropped.
+pub(crate) struct Attendance {
+    members: Members,
+    neighbour: Neighbour,
 }
 
 impl Members {
-    pub(crate) fn new(store: StoreHandle, peers: Peers) -> Self {
+    pub(crate) fn new(setup: Setup<'_>) -> Self {
+        let Setup { config, store, data_dir, is_mesh, cluster, requires_tokens } = setup;
+        let own = Daemon {
+            release: RELEASE.to_owned(),
+            in_fleet: store.shared().is_some(),
+            ..Daemon::new(config.id, &config.name, &config.address)
+        };
+        let scope = Scope { is_mesh, cluster: cluster.map(str::to_owned) };
+        let saved = Saved::new(store, data_dir, scope, &own.replica);
+        let directory = Directory::new(own, is_mesh, requires_tokens);
         Members(Arc::new(Inner {
-            store,
-            peers,
-            roster: Mutex::default(),
-            changed: Notify::new(),
-            turn: Default::default(),
+            store: store.clone(),
+            is_mesh,
+            state: Mutex::new(State { directory, is_stale: true }),
+            changed: watch::Sender::new(()),
+            saved: tokio::sync::Mutex::new(saved),
         }))
     }
 
-    /// Loads the members of earlier runs, and follows the links from now on.
-    pub async fn start(&self, neighbours: &Neighbours, tasks: &Tasks) {
+    /// Loads the members of earlier runs, and keeps them saved. Without a mesh, it also follows the links.
+    pub(crate) async fn start(&self, neighbours: &Neighbours, tasks: &Tasks) {
         report(self.load().await);
-        tasks.spawn(self.clone().follow(neighbours.clone()));
-        tasks.spawn(self.clone().follow_mesh());
         tasks.spawn(self.clone().keep_saved());
+        if self.0.is_mesh {
+            return;
+        }
+        let members = self.clone();
+        tasks.spawn(neighbours.for_each(move |neighbour| {
+            let attendance = members.attend(&neighbour, author_of_row(&neighbour), |_| {});
+            async move {
+                neighbour.ended().await;
+                drop(attendance);
+            }
+        }));
     }
 
-    /// All members, sorted by their ids.
-    pub fn statuses(&self) -> Vec<MemberStatus> {
-        self.roster().statuses()
+    /// Saves when the connected members were last seen, as this daemon is stopping.
+    pub(crate) async fn close(&self) {
+        self.change(|directory| directory.disconnect(wall_clock_ms()));
+        let closing = async {
+            report(self.save().await);
+            report(self.0.saved.lock().await.close().await);
+        };
+        if self.0.store.shared().is_none() {
+            closing.await;
+        } else if self.0.store.outage().is_none() {
+            let _ = timeout(CLOSE_WITHIN, closing).await; // its heartbeat runs out by itself
+        }
     }
 
-    /// The members that offer an address in this daemon's mesh, whether they were ever linked to it or not.
-    pub(crate) fn offered(&self) -> Vec<MemberStatus> {
-        self.0.peers.mesh().map(|mesh| mesh.offered()).unwrap_or_default()
+    /// The members as the status shows them.
+    pub(crate) fn report(&self) -> Report {
+        self.read(|directory| directory.report(wall_clock_ms()))
     }
 
     /// Forgets the missing member with this name or id. The other members of a mesh do so too.
     pub async fn retire(&self, name: &str) -> Result<MemberStatus, RetireError> {
-        self.load().await?;
-        let offered = self.offered();
-        let member = self.roster().find_missing(name, &offered)?;
-        if let Some(mesh) = self.0.peers.mesh() {
-            mesh.retire(&member);
+        if self.0.store.shared().is_some() {
+            self.load().await?;
         }
-        self.roster().forget(&member.id);
+        let member = self.change(|directory| {
+            directory.refresh(wall_clock_ms());
+            directory.retire(wall_clock_ms(), name)
+        })?;
         self.save().await?;
         tracing::info!(member = %member.name, id = %member.id, "retired a member");
         Ok(member)
     }
 
-    fn roster(&self) -> MutexGuard<'_, Roster> {
-        self.0.roster.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Counts the link to a neighbour. `learn` takes its first entries, in the same step.
+    pub(crate) fn attend(
+        &self,
+        neighbour: &Neighbour,
+        author: Author,
+        learn: impl FnOnce(&mut Directory),
+    ) -> Attendance {
+        self.change(|directory| {
+            learn(directory);
+            directory.handle_link_up(wall_clock_ms(), neighbour.link(), describe(neighbour), author);
+        });
+        Attendance { members: self.clone(), neighbour: neighbour.clone() }
     }
 
-    /// This never waits for the store, because its handles keep the sockets of ended links open.
-    async fn follow(self, neighbours: Neighbours) {
-        let mut changes = neighbours.changes();
-        let mut before = Vec::new();
-        // The store that each configured URL last led to.
-        let mut configured = SortedMap::new();
-        loop {
-            let mut links = neighbours.all();
-            links.retain(|link| MemberStatus::id_of(link.peer().id).is_some());
-            for link in &links {
-                if let Some(url) = link.url() {
-                    configured.insert(url.to_owned(), id_of(link));
-                }
-            }
-            let urls = SortedSet::from_iter(self.0.peers.statuses().into_iter().map(|peer| peer.url));
-            configured.retain(|url, _| urls.contains(url));
-            self.update(&before, &links, configured.values().cloned().collect());
-            before = links;
-            self.compare_with_mesh();
-            changes.next().await;
+    pub(crate) fn read<R>(&self, read: impl FnOnce(&Directory) -> R) -> R {
+        let mut state = self.state();
+        if std::mem::take(&mut state.is_stale) {
+            state.directory.refresh(wall_clock_ms());
         }
+        read(&state.directory)
     }
 
-    async fn follow_mesh(self) {
-        let Some(mut changes) = self.0.peers.mesh().map(|mesh| mesh.changes()) else { return };
-        while changes.changed().await.is_ok() {
-            self.compare_with_mesh();
-        }
+    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut Directory) -> R) -> R {
+        let mut state = self.state();
+        state.is_stale = true;
+        let result = change(&mut state.directory);
+        drop(state);
+        self.0.changed.send_replace(());
+        result
     }
 
-    /// Forgets the missing members that were retired elsewhere, and has the mesh look for the others.
-    fn compare_with_mesh(&self) {
-        let Some(mesh) = self.0.peers.mesh() else { return };
-        let mut missed = Vec::new();
-        for member in self.statuses().into_iter().filter(|member| !member.connected) {
-            if mesh.is_retired(&member) {
-                self.roster().forget(&member.id);
-                self.0.changed.notify_one();
-            } else {
-                missed.push(member.address);
-            }
-        }
-        mesh.set_missed(missed);
+    /// Tells when something may have changed.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.0.changed.subscribe()
     }
 
-    /// The `expected` daemons and the paired devices have alarms of their own, and so are no members.
-    fn update(&self, before: &[Neighbour], links: &[Neighbour], mut expected: SortedSet<String>) {
-        expected.extend(links.iter().filter(|link| link.device().is_some()).map(id_of));
-        let mut linked = SortedMap::new();
-        for link in links.iter().filter(|link| !expected.contains(&id_of(link))) {
-            linked.entry(id_of(link)).or_insert_with(|| describe(link));
-        }
-        let parted = before.iter().filter(|link| link.has_parted()).map(id_of);
-        let mut roster = self.roster();
-        for id in parted.filter(|id| !linked.contains_key(id)).chain(expected) {
-            roster.forget(&id);
-        }
-        roster.set_linked(platform::wall_clock_ms(), linked);
-        self.0.changed.notify_one();
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn keep_saved(self) {
+        let mut changes = self.changes();
+        let mut next_beat = Instant::now() + HEARTBEAT_EVERY;
         loop {
-            let due = Instant::now() + SAVE_EVERY;
-            while Instant::now() < due && timeout_at(due, self.0.changed.notified()).await.is_ok() {
-                report(self.save().await);
-            }
-            self.roster().refresh(platform::wall_clock_ms());
             report(self.save().await);
+            sleep(SAVE_PAUSE).await;
+            // `self` holds the sender, so the channel cannot close.
+            let _ = timeout_at(next_beat, changes.changed()).await;
+            if Instant::now() < next_beat {
+                continue;
+            }
+            next_beat = Instant::now() + HEARTBEAT_EVERY;
+            report(self.0.saved.lock().await.beat(wall_clock_ms()).await);
             if self.0.store.shared().is_some() {
                 report(self.load().await);
             }
@@ -182,37 +235,50 @@ impl Members {
     }
 
     async fn load(&self) -> Result<(), PeerError> {
-        let store = &self.0.store;
-        if !store.exists() {
-            return Ok(());
-        }
-        let _turn = self.0.turn.lock().await;
-        let records = store.ask(PATIENCE, store.side_scan(Space::Members, &[], None, MAX_MEMBERS)).await?;
-        let stored = records.iter().filter_map(|(_, json)| serde_json::from_slice(json).ok()).collect();
-        self.roster().load(platform::wall_clock_ms(), stored, store.shared().is_some());
+        let mut saved = self.0.saved.lock().await;
+        let now = wall_clock_ms();
+        let loaded = saved.load(now).await?;
+        self.change(|directory| {
+            for row in loaded.rows {
+                directory.remember(row);
+            }
+            directory.merge(now, Entries { links: loaded.links, ..Entries::default() }, None);
+            directory.merge_offers(loaded.offers);
+            directory.set_siblings(loaded.siblings);
+        });
         Ok(())
     }
 
     async fn save(&self) -> Result<(), PeerError> {
-        let store = &self.0.store;
-        let _turn = self.0.turn.lock().await;
-        let unsaved = self.roster().unsaved();
-        if store.exists() && !unsaved.is_empty() {
-            let writes = Vec::from_iter(unsaved.iter().map(|(id, member)| to_write(id, member.as_ref())));
-            let written = store.await_decision(PATIENCE, store.side_write(writes)).await;
-            written.ok_or_else(|| store.no_answer())??;
-        }
-        self.roster().mark_saved(&unsaved);
-        Ok(())
+        let mut saved = self.0.saved.lock().await;
+        let content = self.read(|it| it.is_worth_saving().then(|| (it.remembered(), it.links())));
+        let Some((rows, links)) = content else { return Ok(()) };
+        saved.save(wall_clock_ms(), rows, links).await
     }
 }
 
-fn to_write(id: &str, member: Option<&MemberStatus>) -> SideWrite {
-    match member {
-        Some(member) => {
-            SideWrite::Put(Space::Members, id.into(), serde_json::to_vec(member).unwrap_or_default())
-        }
-        None => SideWrite::Delete(Space::Members, id.into()),
+impl Drop for Attendance {
+    fn drop(&mut self) {
+        let Attendance { members, neighbour } = self;
+        members.change(|it| it.handle_link_down(wall_clock_ms(), neighbour.link(), neighbour.has_parted()));
+    }
+}
+
+/// Who writes the row of a neighbour that does not do so itself. A daemon without a store is not remembered.
+pub(crate) fn author_of_row(neighbour: &Neighbour) -> Author {
+    let has_alarm = neighbour.url().is_some() || neighbour.device().is_some();
+    let has_store = MemberStatus::id_of(neighbour.peer().id).is_some();
+    if has_store && !has_alarm { Author::ThisDaemon } else { Author::Nobody }
+}
+
+fn describe(neighbour: &Neighbour) -> Daemon {
+    let peer = neighbour.peer();
+    let terms = neighbour.wire().terms();
+    Daemon {
+        release: terms.and_then(|terms| terms.release.clone()).unwrap_or_default(),
+        in_fleet: terms.is_some_and(|terms| terms.in_fleet),
+        user: neighbour.granted().subject().map(ToString::to_string),
+        ..Daemon::new(peer.id, &peer.name, &peer.address)
     }
 }
 
@@ -220,20 +286,5 @@ fn to_write(id: &str, member: Option<&MemberStatus>) -> SideWrite {
 fn report(result: Result<(), PeerError>) {
     if let Err(error @ PeerError::Store(_)) = result {
         warn_throttled!(%error, "cannot keep the list of members in the store");
-    }
-}
-
-fn id_of(link: &Neighbour) -> String {
-    MemberStatus::id_of(link.peer().id).unwrap_or_default()
-}
-
-fn describe(link: &Neighbour) -> MemberStatus {
-    MemberStatus {
-        id: id_of(link),
-        name: link.peer().name.clone(),
-        replica: link.peer().id.to_string(),
-        address: link.peer().address.clone(),
-        user: link.granted().subject().map(ToString::to_string),
-        ..MemberStatus::default()
     }
 }

@@ -10,7 +10,7 @@ use sync_daemon_store::internal::supervisor::Supervisor;
 
 use crate::documents::Documents;
 use crate::lane::driver::Driver;
-use crate::members::Members;
+use crate::members::{Members, Report};
 use crate::peers::Peers;
 use crate::status::Status;
 use crate::wire::clients::Clients;
@@ -58,7 +58,6 @@ impl Monitor {
                 failure: self.supervisor.death().map(ToString::to_string),
                 quarantined: store.quarantined(),
                 copies: store.copies(),
-                mesh: self.members.offered(),
                 dropped_copies,
                 dropped_documents,
                 compaction: store.embedded().map(|store| store.compaction()).unwrap_or_default(),
@@ -93,7 +92,8 @@ impl Monitor {
         let mut status = lanes.next().ok_or(PeerError::Stopped)?;
         lanes.for_each(|lane| status.add(lane, list));
         status.peers = self.peers.statuses();
-        status.members = self.members.statuses();
+        let Report { in_mesh, members, mesh, mesh_problems } = self.members.report();
+        status = Status { in_mesh, members, mesh, mesh_problems, ..status };
         status.devices = self.peers.device_statuses();
         status.read_only = self.documents.is_read_only();
         status.withheld = self.documents.metrics().withheld().names();

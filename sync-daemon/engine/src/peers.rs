@@ -19,6 +19,7 @@ use sync_daemon_store::internal::supervisor::Supervisor;
 use thiserror::Error;
 use tokio::sync::Mutex;
 
+use crate::access::identity::Identity;
 use crate::dial::{Credentials, Dialer};
 use crate::lane::Lanes;
 use crate::net::address::Target;
@@ -27,6 +28,7 @@ use crate::status::{DeviceStatus, PeerStatus};
 pub(crate) use connection::Connector;
 use dialed::Dialed;
 pub(crate) use handshake::Handshake;
+pub use mesh::Search;
 pub(crate) use rotation::Rotation;
 use saved::SavedPeers;
 
@@ -76,6 +78,16 @@ impl Member {
         let address = address.split_once('#').map_or(address, |(address, _)| address).trim();
         Ok(Member { address: address.to_owned(), target: Target::parse(address)?, source })
     }
+}
+
+/// Makes the stopped daemon in a data directory forget the other daemons: its members, and the peers that were added at
+/// run time. Returns whether it knew any.
+///
+/// # Errors
+/// If a file cannot be changed.
+pub fn forget(data_dir: &Path) -> io::Result<bool> {
+    let had_added = saved::forget(data_dir)?;
+    Ok(crate::members::forget(data_dir)? || had_added)
 }
 
 /// Parses the peers that a configuration names.
@@ -234,8 +246,18 @@ impl Peers {
     }
 
     /// The mesh that this daemon is a member of.
-    pub(crate) fn mesh(&self) -> Option<Arc<mesh::Driver>> {
+    fn mesh(&self) -> Option<Arc<mesh::Driver>> {
         self.0.mesh.get()?.upgrade()
+    }
+
+    /// What this daemon shows to the members of its mesh when they dial it.
+    pub fn identity(&self) -> Option<Identity> {
+        self.mesh()?.identity()
+    }
+
+    /// Begins to look for members that carry other documents than this daemon; `None` without a mesh.
+    pub async fn search(&self) -> Option<Search> {
+        Some(Search::begin(self.mesh()?).await)
     }
 
     /// Makes the paired devices known. Only the first call has an effect.
@@ -344,6 +366,9 @@ impl Peers {
         }
         self.dial_only(members).await;
         drop(turn);
+        if let Some(mesh) = self.mesh() {
+            mesh.renew_offer();
+        }
         self.forget_configured().await;
         Ok(())
     }

@@ -104,12 +104,19 @@ pub struct Status {
     /// The peers that it is configured to connect to.
     #[serde(default)]
     pub peers: Vec<PeerStatus>,
-    /// The other daemons that have been linked to it, until they leave or are retired.
+    /// The other members of its mesh or, without a mesh, the daemons that have dialed it. A member stays until it leaves or
+    /// is retired.
     #[serde(default)]
     pub members: Vec<MemberStatus>,
-    /// The ids, names and addresses of the daemons with a store that offer themselves in its mesh.
+    /// The members that offer an address in its mesh, including this daemon if it does.
     #[serde(default)]
     pub mesh: Vec<MemberStatus>,
+    /// Whether it runs with a mesh.
+    #[serde(default)]
+    pub in_mesh: bool,
+    /// Up to 20 reasons why its mesh may not heal when a member fails, such as members that cannot dial each other.
+    #[serde(default)]
+    pub mesh_problems: Vec<String>,
     /// The name of its cluster, if it has one.
     #[serde(default)]
     pub cluster: Option<String>,
@@ -309,11 +316,35 @@ pub struct DocStatus {
 
 impl Status {
     /// The daemons that should be connected: the configured peers, the paired devices with `device:NAME/ID` as their URL,
-    /// and the members with `member:NAME/ID`.
+    /// and the members with `member:NAME/ID`. Of the members of a mesh, it has the neighbours and all that are missing.
     pub fn expected_peers(&self) -> Vec<PeerStatus> {
+        self.peers_and_members(|member| member.neighbour || member.is_missing())
+    }
+
+    /// The same without the missing members of a mesh that were not linked to this daemon.
+    #[doc(hidden)] // for the console
+    pub fn expected_neighbours(&self) -> Vec<PeerStatus> {
+        self.peers_and_members(|member| member.neighbour)
+    }
+
+    fn peers_and_members(&self, is_wanted: impl Fn(&MemberStatus) -> bool) -> Vec<PeerStatus> {
         let devices = self.devices.iter().map(DeviceStatus::as_peer);
-        let members = self.members.iter().map(PeerStatus::of_member);
-        self.peers.iter().cloned().chain(devices).chain(members).collect()
+        // A seed is a member too, and must not raise two alarms.
+        let is_configured = |member: &MemberStatus| {
+            self.in_mesh && self.peers.iter().any(|peer| peer.id.as_ref() == Some(&member.replica))
+        };
+        let members = self.members.iter().filter(|member| is_wanted(member) && !is_configured(member));
+        self.peers.iter().cloned().chain(devices).chain(members.map(PeerStatus::of_member)).collect()
+    }
+
+    /// Its [members](Self::members) and itself, unless it has no store or is on its own.
+    pub fn all_members(&self) -> Vec<MemberStatus> {
+        let mut all = self.members.clone();
+        if self.in_mesh || !all.is_empty() {
+            all.extend(MemberStatus::of_own(self));
+        }
+        all.sort_by(|a, b| a.id.cmp(&b.id));
+        all
     }
 
     /// The traffic with daemons, with the bytes that have crossed the links.
@@ -472,6 +503,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         peers: Vec::new(),
         members: Vec::new(),
         mesh: Vec::new(),
+        in_mesh: false,
+        mesh_problems: Vec::new(),
         limited: false,
         cluster: None,
         device: None,

@@ -278,6 +278,13 @@ impl Wire {
         })
     }
 
+    /// Replaces the permissions, before the connection is served.
+    pub(crate) fn grant(&mut self, granted: Granted) {
+        self.meter.set_subject(granted.subject());
+        self.next_expiry = Mutex::new(granted.expires_at());
+        self.granted = granted;
+    }
+
     /// What counts this connection's traffic.
     pub fn meter(&self) -> &Meter {
         &self.meter

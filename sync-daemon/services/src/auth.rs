@@ -34,6 +34,7 @@ pub mod revocations;
 mod ring_backend;
 mod separate_rights;
 mod text_file;
+mod verifier;
 
 use std::fmt;
 use std::sync::Arc;

@@ -12,6 +12,7 @@ use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Interest, Kind};
 use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_engine::internal::neighbours::{AskError, Neighbour};
+use sync_daemon_engine::internal::peers::Peers;
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::storage::{Selection, Stored};
 
@@ -21,12 +22,19 @@ pub use report::{Compacted, Freed, Kept, KeptReason};
 pub use vouching::answer_neighbours;
 
 /// Removes from the store what can be freed. The caller then gives the space back to the file system.
-pub async fn free(documents: &Documents, versions: &Versions) -> Result<Freed, PeerError> {
+pub async fn free(documents: &Documents, versions: &Versions, peers: &Peers) -> Result<Freed, PeerError> {
     let mut vouched = Vec::new();
     let mut kept = SortedMap::new();
+    let search = peers.search().await;
     let mut scan = Scan::new(documents);
     while let Some(page) = scan.next_page().await? {
         for batch in page.chunks(MAX_DOCS) {
+            // A member of a mesh is linked only to those that carry what it carries itself.
+            if let Some(search) = &search {
+                search
+                    .link_to_carriers(&Vec::from_iter(batch.iter().map(|stored| name_of(&stored.doc))))
+                    .await;
+            }
             let verdicts = ask_neighbours(documents, batch).await;
             for (stored, mut verdict) in batch.iter().zip(verdicts) {
                 if verdict.is_none() && versions.may_have_any(&stored.doc).await {

@@ -151,7 +151,8 @@ impl Survey {
         let mut status = self.devices.complete(status);
         // Lines can be slow, and the check knows the other daemons before it asks about a prefix.
         status.links.retain(|link| link.role == "daemon" && within.is_empty());
-        status.members.retain(|_| within.is_empty());
+        // The members of a mesh all have the same list.
+        status.members.retain(|member| within.is_empty() && (member.neighbour || member.is_missing()));
         status.mesh.clear();
         status.stuck.retain(|stuck| stuck.doc.parse().is_ok_and(|doc| scope.includes(&doc)));
         let carried = interest(&status.prefixes, &status.names);

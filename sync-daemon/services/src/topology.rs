@@ -138,7 +138,8 @@ impl Topology {
 
     async fn view(&self) -> Result<Network, PeerError> {
         let own = self.own_report().await?;
-        Ok(view::network(own, self.of_others(usize::MAX)))
+        let network = view::network(own, self.of_others(usize::MAX));
+        Ok(network.with_members(&self.monitor.brief_status().await?))
     }
 
     fn of_others(&self, room: usize) -> Vec<Report> {

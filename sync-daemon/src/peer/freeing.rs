@@ -17,7 +17,7 @@ impl Peer {
     /// have been freed by then, and the call can be repeated.
     pub async fn free_documents(&self) -> Result<Freed, PeerError> {
         let documents = self.0.engine.documents();
-        let freed = freeing::free(documents, &self.0.versions).await?;
+        let freed = freeing::free(documents, &self.0.versions, self.0.engine.peers()).await?;
         if let Some(store) = documents.store().embedded() {
             store.reclaim().await.map_err(|error| PeerError::Store(error.to_string()))?;
         }

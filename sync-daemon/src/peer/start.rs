@@ -57,6 +57,7 @@ impl Checked {
         let devices =
             devices::Prepared::new(&options.devices, data_dir, obstacle_to_pairing(config, options))?;
         let launch = launch.requiring_tokens(authenticator.is_required());
+        let launch = launch.with_verifier(Arc::new(authenticator.clone()));
         Ok(Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices })
     }
 }
@@ -150,9 +151,6 @@ impl Peer {
             authenticator.start(tasks, peers, config.role);
             revocations::linked::spawn(&authenticator, devices.clone(), engine.neighbours(), peers, tasks);
             older_daemons::spawn(documents, &authenticator, &topology, peers, tasks);
-            if config.role == Role::Daemon {
-                engine.monitor().members().start(engine.neighbours(), tasks).await;
-            }
             let survey = Survey::start(
                 engine.neighbours(),
                 engine.monitor(),

@@ -1,16 +1,14 @@
-use super::directory::MAX_OFFERS;
 use super::*;
 
 const DAY: Millis = 86_400_000;
 
-fn offer(serial: u64, address: &str) -> Arc<Offer> {
-    Arc::new(Offer { serial, address: address.to_owned(), prefixes: vec![String::new()], ..Offer::default() })
+fn offer(serial: u64, address: &str) -> Offer {
+    Offer { serial, address: address.to_owned(), prefixes: vec![String::new()], ..Offer::default() }
 }
 
 fn member() -> Mesh {
     let mut mesh = Mesh::new("own".to_owned(), Interest::everything());
-    mesh.begin_offering();
-    mesh.poll(0);
+    mesh.set_accepted(true);
     mesh
 }
 
@@ -50,30 +48,34 @@ fn members_that_are_gone_are_all_retried_but_seldom() {
 }
 
 #[test]
-fn a_full_directory_drops_the_oldest_offer_and_its_member_repeats_it() {
+fn a_member_that_offers_itself_anew_is_dialed_at_once() {
     let mut mesh = member();
-    for number in 0..MAX_OFFERS {
-        mesh.handle_offer(&offer(1, &number.to_string()));
-    }
-    assert!(mesh.directory.get("own").is_none());
-    mesh.poll(mesh.next_deadline().unwrap());
-    assert!(mesh.directory.get("own").is_some());
-    assert_eq!(mesh.directory.since(0).count(), MAX_OFFERS);
+    let dial = [Action::Dial { address: "other".to_owned(), is_retry: false }];
+    mesh.handle_offer(&offer(0, "other"));
+    assert_eq!(mesh.poll(0), dial);
+    mesh.handle_dial_end(0, "other");
+    mesh.handle_offer(&offer(0, "other"));
+    assert_eq!(mesh.poll(0), []);
+    assert!(mesh.has_skipped("other"));
+
+    mesh.handle_offer(&offer(1, "other"));
+    assert_eq!(mesh.poll(0), dial);
 }
 
 #[test]
-fn a_missed_member_is_retried_although_the_rings_are_whole() {
-    let mut mesh = member();
-    let addresses = Vec::from_iter((0..10).map(|number| number.to_string()));
-    for address in &addresses {
-        mesh.handle_offer(&offer(0, address));
-    }
-    for (link, action) in (1..).zip(mesh.poll(0)) {
-        let Action::Dial { address, .. } = action else { panic!("{action:?}") };
-        mesh.handle_link_up(LinkId(link), Some(address), Origin::Learned);
-    }
-    let missed = addresses.into_iter().find(|address| !mesh.dials.contains(address)).unwrap();
-    mesh.set_missed(0, vec![missed.clone()]);
+fn a_link_for_a_sought_document_lasts_only_while_it_is_sought() {
+    let interest = Interest { prefixes: vec!["new/".to_owned()], names: Vec::new() };
+    let mut mesh = Mesh::new("own".to_owned(), interest);
+    mesh.handle_offer(&Offer { prefixes: vec!["old/".to_owned()], ..offer(0, "archive") });
     assert_eq!(mesh.poll(0), []);
-    assert_eq!(mesh.poll(mesh.next_deadline().unwrap()), [Action::Dial { address: missed, is_retry: false }]);
+
+    mesh.set_sought(vec!["old/a".to_owned()]);
+    assert_eq!(mesh.poll(0), [Action::Dial { address: "archive".to_owned(), is_retry: false }]);
+    assert!(mesh.is_dialing());
+    mesh.handle_link_up(LinkId(1), Some("archive".to_owned()), Origin::Learned);
+    assert_eq!(mesh.poll(0), []);
+    assert!(!mesh.is_dialing());
+
+    mesh.set_sought(Vec::new());
+    assert_eq!(mesh.poll(0), [Action::Close(LinkId(1))]);
 }

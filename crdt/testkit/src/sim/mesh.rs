@@ -1,9 +1,9 @@
 //! Nodes that are given one seed and choose their own links, while nodes die and the network splits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_sync::LinkId;
-use crdt_sync::internal::mesh::{Action, Mesh, Origin};
+use crdt_sync::internal::mesh::{Action, Mesh, Offer, Origin};
 
 use super::net::Crash;
 use super::{Ledgers, Plan, Run, SETTLE_MS, Violation};
@@ -63,6 +63,9 @@ pub fn self_heal(plan: &Plan) -> Result<Vec<Healing>, Violation> {
 
 struct Member {
     mesh: Mesh,
+    /// The nodes whose offers it has, in the order of their arrival and as a set.
+    arrivals: Vec<usize>,
+    known: BTreeSet<usize>,
     has_news: bool,
     seed_wire: Option<usize>,
 }
@@ -70,11 +73,22 @@ struct Member {
 impl Member {
     fn new(run: &Run<'_>, node: usize) -> Self {
         let mut mesh = Mesh::new(node.to_string(), run.net.peers[node].node.config().interest.clone());
-        mesh.begin_offering();
+        mesh.set_accepted(true);
         if node != SEED {
             mesh.set_seeds(vec![SEED.to_string()]);
         }
-        Member { mesh, has_news: true, seed_wire: None }
+        let offer = mesh.own_offer();
+        let mut member =
+            Member { mesh, arrivals: Vec::new(), known: BTreeSet::new(), has_news: true, seed_wire: None };
+        member.learn(node, &offer);
+        member
+    }
+
+    fn learn(&mut self, node: usize, offer: &Offer) {
+        if self.known.insert(node) {
+            self.arrivals.push(node);
+            self.change().handle_offer(offer);
+        }
     }
 
     fn change(&mut self) -> &mut Mesh {
@@ -86,8 +100,10 @@ impl Member {
 struct World<'a> {
     run: Run<'a>,
     members: Vec<Member>,
-    /// For each wire that is up, how much of its directory each end has sent.
-    cursors: BTreeMap<usize, [u64; 2]>,
+    /// The offer of each node, which never changes.
+    offers: Vec<Offer>,
+    /// For each wire that is up, how many of its offers each end has sent.
+    cursors: BTreeMap<usize, [usize; 2]>,
     /// When each dial ends, and between which nodes.
     dialing: Vec<(u64, [usize; 2])>,
     dials: usize,
@@ -99,10 +115,12 @@ struct World<'a> {
 impl<'a> World<'a> {
     fn new(plan: &'a Plan) -> Self {
         let run = Run::with_edges(plan, Ledgers, &[]);
-        let members = run.living().into_iter().map(|node| Member::new(&run, node)).collect();
+        let members = Vec::from_iter(run.living().into_iter().map(|node| Member::new(&run, node)));
+        let offers = members.iter().map(|member| member.mesh.own_offer()).collect();
         World {
             run,
             members,
+            offers,
             cursors: BTreeMap::new(),
             dialing: Vec::new(),
             dials: 0,
@@ -187,16 +205,14 @@ impl<'a> World<'a> {
         for (wire, cursors) in &mut self.cursors {
             let [a, b] = self.run.net.wires[*wire].ends;
             for (cursor, (from, to)) in cursors.iter_mut().zip([(a, b), (b, a)]) {
-                let directory = self.members[from].mesh.directory();
-                if directory.fingerprint() != self.members[to].mesh.directory().fingerprint() {
-                    messages.push((to, Vec::from_iter(directory.since(*cursor).cloned())));
-                }
-                *cursor = directory.cursor();
+                let arrivals = &self.members[from].arrivals;
+                messages.push((to, arrivals[*cursor..].to_vec()));
+                *cursor = arrivals.len();
             }
         }
-        for (to, offers) in messages {
-            for offer in offers {
-                self.members[to].change().handle_offer(&offer);
+        for (to, nodes) in messages {
+            for node in nodes {
+                self.members[to].learn(node, &self.offers[node]);
             }
         }
     }
@@ -276,8 +292,8 @@ impl<'a> World<'a> {
         self.stop(node);
         self.run.net.start(node, Crash::Honest);
         let mut member = Member::new(&self.run, node);
-        for offer in self.members[node].mesh.directory().since(0) {
-            member.mesh.handle_offer(offer);
+        for &other in &self.members[node].arrivals {
+            member.learn(other, &self.offers[other]);
         }
         self.members[node] = member;
     }

@@ -35,15 +35,11 @@ impl Probe {
     pub(crate) fn of(token: &AccessToken) -> Probe {
         let random = [platform::new_identity(), platform::new_identity()].map(|id| *id.as_bytes());
         let random = BASE64URL_NOPAD.encode(random.as_flattened());
-        // All of a token that is no JSON Web Token may be secret.
-        let parts =
-            token.0.rsplit_once('.').filter(|(signed, _)| signed.starts_with("ey") && signed.contains('.'));
-        let Some((signed, signature)) = parts else {
+        let Some((signed, signature)) = token.signed_parts() else {
             return Probe { token: AccessToken(random), expected: None };
         };
         let probe = format!("{signed}.{random}");
-        let signature = BASE64URL_NOPAD.decode(signature.as_bytes()).ok();
-        Probe { expected: signature.map(|signature| proof(&signature, &probe)), token: AccessToken(probe) }
+        Probe { expected: Some(proof(&signature, &probe)), token: AccessToken(probe) }
     }
 
     pub(crate) fn token(&self) -> &AccessToken {

@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::{Engine, copies, restore};
+use crate::access::identity::Verifier;
 use crate::attachments::sweep;
 use crate::backend::Backend;
 use crate::dial::{Credentials, Dialer};
@@ -30,7 +31,7 @@ use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
 use crate::lane::names::Names;
 use crate::lane::suspects::Suspects;
 use crate::lane::{self, Lanes};
-use crate::members::Members;
+use crate::members::{self, Members};
 use crate::metrics::Metrics;
 use crate::net::greeting::Greeting;
 use crate::peers::{Connector, Handshake, Initial, Peers, Rotation};
@@ -145,6 +146,7 @@ pub struct Launch {
     peers: Initial,
     greeting: Greeting,
     requires_tokens: bool,
+    verifier: Option<Arc<dyn Verifier>>,
 }
 
 impl Launch {
@@ -173,12 +175,17 @@ impl Launch {
         let greeting =
             Greeting::new(settings.cluster.as_deref(), settings.bandwidth_limit, !settings.no_compression)?;
         let greeting = greeting.with_keepalive(settings.keepalive)?;
-        Ok(Launch { settings, peers, greeting, requires_tokens: false })
+        Ok(Launch { settings, peers, greeting, requires_tokens: false, verifier: None })
     }
 
     /// A peer that requires tokens links only to dialed peers that [belong](crate::access::belonging) with it.
     pub fn requiring_tokens(self, requires_tokens: bool) -> Self {
         Launch { requires_tokens, ..self }
+    }
+
+    /// Sets what checks the members of a mesh that this daemon dials.
+    pub fn with_verifier(self, verifier: Arc<dyn Verifier>) -> Self {
+        Launch { verifier: Some(verifier), ..self }
     }
 
     /// The dialer that the engine will use, for those who need it before the start.
@@ -197,7 +204,7 @@ impl Launch {
     /// Starts the engine. It tells its peers that it can be reached at `url`, which may be empty.
     pub fn start(self, backend: Backend, url: String) -> BoxFuture<'static, Result<Engine, StartError>> {
         Box::pin(async move {
-            let Launch { settings, peers, greeting, requires_tokens } = self;
+            let Launch { settings, peers, greeting, requires_tokens, verifier } = self;
             let metrics = settings.metrics.clone();
             let has_met_daemon = Arc::new(AtomicBool::new(false));
             let dropped_edits = Arc::default();
@@ -263,11 +270,21 @@ impl Launch {
             let tasks = Tasks::new(supervisor.clone(), backend.close_after(drivers));
 
             let sockets = Sockets::default();
-            let greeting =
-                if settings.role == Role::Daemon { greeting.of_daemon(node_config.id) } else { greeting };
+            let greeting = match settings.role {
+                Role::Daemon => greeting.of_daemon(node_config.id, shared.is_some()),
+                _ => greeting,
+            };
+            let members = Members::new(members::Setup {
+                config: &node_config,
+                store: &store,
+                data_dir: settings.data_dir.clone(),
+                is_mesh: settings.mesh,
+                cluster: greeting.cluster(),
+                requires_tokens,
+            });
             let streams = Streams::new(greeting.clone(), lanes.downgrade(), sockets.clone());
             let connector = Connector {
-                handshake: Handshake { dialer: peers.dialer.clone(), greeting, requires_tokens },
+                handshake: Handshake { dialer: peers.dialer.clone(), greeting, requires_tokens, verifier },
                 changed: Arc::default(),
                 longest_pause: settings.dial_backoff_max,
                 lanes: lanes.downgrade(),
@@ -293,7 +310,6 @@ impl Launch {
                 upload_turns: Default::default(),
             });
             let documents_by_name = documents.by_name();
-            let members = Members::new(store.clone(), peers.clone());
             let engine = Engine {
                 documents,
                 documents_by_name,
@@ -308,9 +324,16 @@ impl Launch {
             if settings.role == Role::Daemon && !settings.failover {
                 engine.tasks.spawn(engine.peers.clone().follow_names());
             }
+            if settings.role == Role::Daemon {
+                engine.members.start(engine.neighbours(), &engine.tasks).await;
+            }
             if settings.mesh {
-                let data_dir = settings.data_dir.clone();
-                crate::peers::mesh::spawn(&engine.peers, engine.documents.config(), data_dir, &engine.tasks);
+                crate::peers::mesh::spawn(
+                    &engine.peers,
+                    &engine.members,
+                    engine.documents.config(),
+                    &engine.tasks,
+                );
             }
             engine.set_author_rules(&settings).await;
             if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crdt::ReplicaId;
 use http::{HeaderMap, HeaderValue};
 use sync_daemon_store::internal::error::StartError;
+use sync_daemon_store::internal::platform;
 use thiserror::Error;
 
 use super::size::MIN_RATE;
@@ -18,6 +19,11 @@ const COMPRESSION: &str = "sync-compression";
 const DEFLATE: &str = "deflate";
 const CHANNEL: &str = "sync-channel";
 const KEEPALIVE: &str = "sync-keepalive";
+const RELEASE_HEADER: &str = "sync-release";
+const FLEET: &str = "sync-fleet";
+/// The release of this daemon.
+pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
+const MAX_RELEASE: usize = 32;
 /// The limits of the time between pings, in seconds.
 const MIN_KEEPALIVE: u64 = 5;
 const MAX_KEEPALIVE: u64 = 3600;
@@ -35,10 +41,13 @@ pub struct Greeting {
     has_channel: bool,
     /// The time between pings, in seconds.
     keepalive: Option<u64>,
+    /// The release of a daemon, and whether it shares its store with others.
+    release: Option<String>,
+    in_fleet: bool,
 }
 
 /// What follows for a link from the greetings of its two sides.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Terms {
     /// The lower of their bandwidth limits.
     pub(crate) limit: Option<u64>,
@@ -46,6 +55,9 @@ pub struct Terms {
     pub(crate) has_channel: bool,
     /// The longer of their times between pings.
     pub(crate) keepalive: Option<Duration>,
+    /// What the other side has said about itself.
+    pub(crate) release: Option<String>,
+    pub(crate) in_fleet: bool,
 }
 
 /// Why two peers do not link.
@@ -102,8 +114,9 @@ impl Greeting {
         Ok(Greeting { keepalive, ..self })
     }
 
-    pub(crate) fn of_daemon(self, id: ReplicaId) -> Self {
-        Greeting { daemon: Some(id.to_string()), has_channel: true, ..self }
+    pub(crate) fn of_daemon(self, id: ReplicaId, in_fleet: bool) -> Self {
+        let release = Some(RELEASE.to_owned());
+        Greeting { daemon: Some(id.to_string()), has_channel: true, release, in_fleet, ..self }
     }
 
     /// Replaces the bandwidth limit, if one is given.
@@ -122,6 +135,8 @@ impl Greeting {
             compresses: text(COMPRESSION).is_some_and(|list| list.split(',').any(|it| it.trim() == DEFLATE)),
             has_channel: headers.contains_key(CHANNEL),
             keepalive: keepalive.map(|seconds| seconds.clamp(MIN_KEEPALIVE, MAX_KEEPALIVE)),
+            release: text(RELEASE_HEADER).filter(|release| release.len() <= MAX_RELEASE).map(str::to_owned),
+            in_fleet: headers.contains_key(FLEET),
         }
     }
 
@@ -133,11 +148,20 @@ impl Greeting {
         if self.has_channel {
             headers.insert(CHANNEL, HeaderValue::from_static("1"));
         }
+        if self.in_fleet {
+            headers.insert(FLEET, HeaderValue::from_static("1"));
+        }
         if let Some(seconds) = self.keepalive {
             headers.insert(KEEPALIVE, seconds.into());
         }
         let limit = self.limit.map(|limit| limit.to_string());
-        for (name, text) in [(DAEMON, &self.daemon), (CLUSTER, &self.cluster), (LIMIT, &limit)] {
+        let texts = [
+            (DAEMON, &self.daemon),
+            (CLUSTER, &self.cluster),
+            (LIMIT, &limit),
+            (RELEASE_HEADER, &self.release),
+        ];
+        for (name, text) in texts {
             if let Some(value) = text.as_ref().and_then(|text| HeaderValue::try_from(text).ok()) {
                 headers.insert(name, value);
             }
@@ -148,10 +172,20 @@ impl Greeting {
     pub fn answer_to(&self, dialer: &Greeting) -> Greeting {
         let answer = match (&dialer.daemon, &dialer.cluster) {
             (Some(_), _) => self.clone(),
-            (None, Some(_)) => Greeting { limit: None, ..self.clone() },
+            (None, Some(_)) => Greeting { limit: None, ..self.refusal() },
             (None, None) => Greeting::default(),
         };
         Greeting { compresses: self.compresses && dialer.compresses, ..answer }
+    }
+
+    /// What this peer says to one that it refuses, which may be anybody.
+    pub fn refusal(&self) -> Greeting {
+        Greeting { release: None, in_fleet: false, ..self.clone() }
+    }
+
+    /// The id of a daemon's store.
+    pub(crate) fn store(&self) -> Option<String> {
+        Some(format!("{:016x}", platform::store_of(self.daemon.as_ref()?.parse().ok()?)))
     }
 
     /// The cluster's name; `None` for a peer that links to any.
@@ -185,6 +219,8 @@ impl Greeting {
             compresses: self.compresses && other.compresses,
             has_channel: self.has_channel && other.has_channel,
             keepalive: self.keepalive.max(other.keepalive).map(Duration::from_secs),
+            release: other.release.clone(),
+            in_fleet: other.in_fleet,
         }
     }
 }

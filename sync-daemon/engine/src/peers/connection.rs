@@ -13,11 +13,12 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-use super::handshake::{Failure, Handshake};
+use super::handshake::{Expected, Failure, Handshake};
 use super::rotation::{Place, Rotation};
 use crate::conn::{self, Pipe};
 use crate::event::{Event, Events};
 use crate::lane::{Lanes, WeakLanes};
+use crate::members::Daemon;
 use crate::net::address::Target;
 use crate::net::pulse::{FIRST_SIGN_WITHIN, LATE_SIGN_WITHIN, Pulse, unless};
 use crate::status::PeerStatus;
@@ -119,7 +120,7 @@ impl Connector {
                     }
                     next_attempt = Some(jitter(backoff.advance(), JITTER));
                 }
-                Some(result) = self.connect_after(next_attempt, place.as_ref(), &target, &mut was_silent) => match result {
+                Some(result) = self.connect_after(next_attempt, place.as_ref(), &target, Expected::Configured, &mut was_silent) => match result {
                     Ok(ws) => {
                         let Some(lanes) = self.running_lanes() else { break };
                         let wire = Arc::clone(ws.get_ref().wire());
@@ -166,14 +167,17 @@ impl Connector {
         while tasks.next().await.is_some() {}
     }
 
-    /// Makes one attempt, and serves the link until it ends. The link gets no URL, so it counts as no configured peer.
+    /// Dials a member of the mesh once, and serves the link until it ends. The link gets no URL, so it counts as no
+    /// configured peer.
     pub(super) async fn link_once(
         &self,
         target: &Target,
+        member: &Daemon,
         mut is_patient: bool,
         opened: impl FnOnce(Arc<Wire>),
     ) -> Result<(), Failure> {
-        let attempt = self.connect_after(Some(Duration::ZERO), None, target, &mut is_patient).await;
+        let expected = Expected::Member(member);
+        let attempt = self.connect_after(Some(Duration::ZERO), None, target, expected, &mut is_patient).await;
         let Some((ws, lanes)) = attempt.zip(self.running_lanes()) else { return Ok(()) };
         let ws = ws?;
         opened(Arc::clone(ws.get_ref().wire()));
@@ -193,6 +197,7 @@ impl Connector {
         pause: Option<Duration>,
         place: Option<&Place>,
         target: &Target,
+        expected: Expected<'_>,
         was_silent: &mut bool,
     ) -> Option<Result<WebSocketStream<Pipe>, Failure>> {
         if !pause?.is_zero() {
@@ -213,7 +218,7 @@ impl Connector {
         let mut handshake = self.handshake.clone();
         handshake.dialer = handshake.dialer.watched_by(&pulse);
         let first = if *was_silent { LATE_SIGN_WITHIN } else { FIRST_SIGN_WITHIN };
-        let result = unless(pulse.stalled_handshake(first), handshake.connect(target)).await;
+        let result = unless(pulse.stalled_handshake(first), handshake.connect(target, expected)).await;
         *was_silent = result.is_none();
         if let Some(Err(Failure::Refused(reason))) = &result {
             self.events.send(Event::TurnedAway { peer: target.url(), reason: reason.clone() });

@@ -1,15 +1,19 @@
 //! One attempt to link to a dialed peer, which gets neither the access token nor a document unless it belongs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue, StatusCode, header};
+use sync_daemon_store::internal::platform;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Error;
 
-use crate::access::AccessToken;
 use crate::access::belonging::{PROBE, PROOFS, Probe};
+use crate::access::identity::{self, CHALLENGE, SHOWN, Verifier, WANTS_TOKEN};
+use crate::access::{AccessToken, Granted};
 use crate::conn::Pipe;
 use crate::dial::{self, Dialer, Upgraded};
+use crate::members::Daemon;
 use crate::net::address::Target;
 use crate::net::greeting::{Conflict, Greeting};
 
@@ -17,6 +21,13 @@ const IS_OPEN: &str = "the peer accepts connections without a valid access token
     to share all documents with it anyway, add ?allow_open=true to its address";
 const HAS_OTHER_KEYS: &str = "the peer has no key that has signed this daemon's access token; \
     it belongs to another cluster, or the token is outdated";
+const IS_REVOKED: &str = "its access token or its user has been revoked";
+const SHOWS_NO_TOKEN: &str = "it shows no access token; it has none, lacks --mesh, or runs release 0.5.0";
+const WITHHOLDS_TOKEN: &str =
+    "it shows no access token; it runs release 0.5.0, or the dialer's own token is limited";
+const IS_UNPROVED: &str = "it has not proved that one of the dialer's keys has signed its access token";
+const IS_LIMITED: &str = "its access token does not let it write all documents as a daemon";
+const IS_ANOTHER: &str = "another daemon answers at its address";
 
 /// Why an attempt has failed.
 #[derive(Debug, thiserror::Error)]
@@ -37,48 +48,143 @@ impl Failure {
     }
 }
 
+/// Why an address is dialed, from which follows how far the daemon there is trusted.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Expected<'a> {
+    /// The operator has named it, and so vouches for it.
+    Configured,
+    /// This member of the mesh offers it.
+    Member(&'a Daemon),
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Handshake {
     pub(crate) dialer: Dialer,
     pub(crate) greeting: Greeting,
     /// Whether a peer must show that it [belongs](crate::access::belonging).
     pub(crate) requires_tokens: bool,
+    /// Only an engine that runs without its services has none.
+    pub(crate) verifier: Option<Arc<dyn Verifier>>,
 }
 
 impl Handshake {
-    pub(super) async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe>, Failure> {
+    pub(super) async fn connect(
+        &self,
+        target: &Target,
+        expected: Expected<'_>,
+    ) -> Result<WebSocketStream<Pipe>, Failure> {
         let own = self.greeting.with_limit(target.limit());
         let mut headers = HeaderMap::new();
         own.write(&mut headers);
-        if self.requires_tokens && !target.allows_open() {
-            self.probe(target.clone(), headers.clone()).await?;
-        }
-        headers.extend(self.dialer.authorization().map(|value| (header::AUTHORIZATION, value)));
-        let (ws, answer) = self.upgrade(target, &headers).await?.map_err(|error| failure(&error))?;
+        let ((mut ws, answer), granted) = match expected {
+            Expected::Configured => (self.connect_configured(target, headers).await?, Granted::everything()),
+            Expected::Member(member) => self.connect_member(target, headers, member).await?,
+        };
+        ws.get_mut().grant(granted);
         ws.get_ref().wire().agree(own.terms_with(&Greeting::read(&answer)));
         Ok(ws)
     }
 
-    async fn probe(&self, mut target: Target, mut headers: HeaderMap) -> Result<(), Failure> {
+    async fn connect_configured(&self, target: &Target, headers: HeaderMap) -> Result<Upgraded, Failure> {
+        if self.requires_tokens && !target.allows_open() {
+            self.probe(target.clone(), headers.clone()).await?;
+        }
+        self.upgrade_with_token(target, headers).await
+    }
+
+    /// Also returns what the member may do.
+    async fn connect_member(
+        &self,
+        target: &Target,
+        headers: HeaderMap,
+        member: &Daemon,
+    ) -> Result<(Upgraded, Granted), Failure> {
+        let by_table = match &self.verifier {
+            Some(verifier) => {
+                verifier.trust_until_revoked(member.user.as_deref(), member.token_id.as_deref())
+            }
+            None => Granted::everything(),
+        };
+        if by_table.is_withdrawn() {
+            return Err(refused(IS_REVOKED));
+        }
+        let (upgraded, granted) = match self.verifier.as_deref().filter(|_| self.requires_tokens) {
+            // A daemon without authentication cannot check a token, so it goes by what the table says.
+            None => (self.upgrade_with_token(target, headers).await?, by_table),
+            Some(verifier) if self.dialer.token().is_some_and(|own| verifier.has_keys_for(&own)) => {
+                let granted = self.challenge(verifier, target, headers.clone(), member).await?;
+                (self.upgrade_with_token(target, headers).await?, granted)
+            }
+            Some(verifier) => self.exchange_tokens(verifier, target, headers).await?,
+        };
+        // A copy with a new identity may run at the address of its original, and must not be drawn into the mesh.
+        if member.has_store()
+            && Greeting::read(&upgraded.1).store().is_some_and(|store| store != member.store)
+        {
+            return Err(refused(IS_ANOTHER));
+        }
+        Ok((upgraded, granted))
+    }
+
+    /// Has a member prove its token, without sending this daemon's own.
+    async fn challenge(
+        &self,
+        verifier: &dyn Verifier,
+        target: &Target,
+        mut headers: HeaderMap,
+        member: &Daemon,
+    ) -> Result<Granted, Failure> {
+        let challenge = format!("{:016x}{:016x}", platform::new_number(), platform::new_number());
+        headers.extend(
+            HeaderValue::try_from(&challenge)
+                .ok()
+                .map(|value| (http::HeaderName::from_static(CHALLENGE), value)),
+        );
+        let answer = self.probe(target.clone(), headers).await?;
+        let shown = shown_in(&answer).ok_or_else(|| refused(SHOWS_NO_TOKEN))?;
+        let token = identity::complete(verifier, shown, &member.address, &challenge);
+        admit(verifier, &token.ok_or_else(|| refused(IS_UNPROVED))?).await
+    }
+
+    /// Sends this daemon's token, and gets that of the member in return.
+    async fn exchange_tokens(
+        &self,
+        verifier: &dyn Verifier,
+        target: &Target,
+        mut headers: HeaderMap,
+    ) -> Result<(Upgraded, Granted), Failure> {
+        self.probe(target.clone(), headers.clone()).await?;
+        headers.insert(WANTS_TOKEN, HeaderValue::from_static("1"));
+        let (ws, answer) = self.upgrade_with_token(target, headers).await?;
+        let token = shown_in(&answer).ok_or_else(|| refused(WITHHOLDS_TOKEN))?;
+        let granted = admit(verifier, token).await?;
+        Ok(((ws, answer), granted))
+    }
+
+    /// Returns the headers of the refusal, which is the only right answer to a probe.
+    async fn probe(&self, mut target: Target, mut headers: HeaderMap) -> Result<HeaderMap, Failure> {
         let in_query = target.take_parameter("access_token").as_deref().map(AccessToken::from);
         let probe = self.dialer.token().or(in_query).as_ref().map(Probe::of);
         headers.insert(PROBE, HeaderValue::from_static("1"));
         headers.extend(probe.iter().flat_map(|probe| Some((header::AUTHORIZATION, probe.token().bearer()?))));
         match self.upgrade(&target, &headers).await? {
-            Ok(_) => Err(Failure::Refused(IS_OPEN.to_owned())),
+            Ok(_) => Err(refused(IS_OPEN)),
             Err(Error::Http(reply))
                 if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&reply.status()) =>
             {
                 let proofs = reply.headers().get(PROOFS).map(|value| value.to_str().unwrap_or_default());
                 match probe.zip(proofs) {
-                    Some((probe, proofs)) if !probe.is_proved_by(proofs) => {
-                        Err(Failure::Refused(HAS_OTHER_KEYS.to_owned()))
-                    }
-                    _ => Ok(()),
+                    Some((probe, proofs)) if !probe.is_proved_by(proofs) => Err(refused(HAS_OTHER_KEYS)),
+                    _ => Ok(reply.into_parts().0.headers),
                 }
             }
             Err(error) => Err(failure(&error)),
         }
+    }
+
+    async fn upgrade_with_token(&self, target: &Target, mut headers: HeaderMap) -> Result<Upgraded, Failure> {
+        headers.extend(self.dialer.authorization().map(|value| (header::AUTHORIZATION, value)));
+        self.upgrade(target, &headers).await?.map_err(|error| failure(&error))
     }
 
     /// Fails if the greeting in the answer rules out a link, whether that answer accepts the connection or not.
@@ -99,6 +205,21 @@ impl Handshake {
             Err(conflict) => Err(Failure::Refused(conflict.to_string())),
         }
     }
+}
+
+fn shown_in(answer: &HeaderMap) -> Option<&str> {
+    answer.get(SHOWN)?.to_str().ok()
+}
+
+/// What the token of a dialed member grants. One with a limited token must not get this daemon's, and dials in instead.
+async fn admit(verifier: &dyn Verifier, token: &str) -> Result<Granted, Failure> {
+    let granted =
+        verifier.check(token).await.map_err(|cause| refused(&format!("it is not admitted: {cause}")))?;
+    if identity::is_full_member(&granted) { Ok(granted) } else { Err(refused(IS_LIMITED)) }
+}
+
+fn refused(reason: &str) -> Failure {
+    Failure::Refused(reason.to_owned())
 }
 
 fn failure(error: &Error) -> Failure {

@@ -1,72 +1,91 @@
-//! Carries out what a [`Mesh`] decides: dials learned addresses, closes links, and lets spare seeds rest.
+//! Carries out what a [`Mesh`] decides: dials the addresses in the table of [members](crate::members), closes links, and
+//! lets spare seeds rest.
 
 mod addresses;
 mod exchange;
-mod offers;
+mod outdated;
+mod search;
 
-use std::path::PathBuf;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
-use crdt::sync::internal::mesh::{Action, Mesh};
+use crdt::sync::internal::mesh::{Action, Mesh, Offer};
 use crdt::sync::{Config, Millis};
 use sync_daemon_store::internal::{platform, reserved};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::{Connector, Peers};
+use crate::access::identity::Identity;
+use crate::members::{Daemon, Directory, Failure, Members, Offered};
 use crate::neighbours::Neighbour;
 use crate::net::address::Target;
-use crate::status::MemberStatus;
 use crate::tasks::Tasks;
 use crate::wire::Wire;
 use addresses::Rules;
-use offers::Offers;
+pub use search::Search;
 
 const NOT_NEEDED: &str = "this peer is no longer dialed";
-/// The pause after the addresses could not be saved.
-const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(60);
+/// How many failed dials a member tells the others. Each member has two that should dial it, so a few cover them all.
+const MAX_FAILURES: usize = 4;
+/// How many characters of a failure's cause are kept.
+const MAX_CAUSE: usize = 300;
 
 pub(crate) struct Driver {
     peers: Peers,
+    members: Members,
     /// This daemon's address, which may be empty.
     address: String,
     started: Instant,
     mesh: Mutex<Mesh>,
     changed: Notify,
-    /// The cursor of the mesh's directory.
-    cursor: watch::Sender<u64>,
+    /// How often the configuration has been reloaded.
+    reloads: AtomicU64,
     /// The connection to each learned address.
     wires: Mutex<SortedMap<String, Arc<Wire>>>,
+    /// The addresses whose last dial has failed, with the earliest failure first.
+    failures: Mutex<Vec<Failure>>,
+    /// What the table has last been told. Each poll would otherwise cause the next.
+    told: Mutex<Option<Told>>,
+    search_turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+/// What the table needs to know from the mesh.
+#[derive(Clone, PartialEq)]
+struct Told {
+    offer: Result<Offered, String>,
+    token_id: Option<String>,
+    failures: Vec<Failure>,
 }
 
 /// Makes a daemon a member of the mesh that its peers belong to.
-pub(crate) fn spawn(peers: &Peers, config: &Config, data_dir: Option<PathBuf>, tasks: &Tasks) {
+pub(crate) fn spawn(peers: &Peers, members: &Members, config: &Config, tasks: &Tasks) {
     // Other members may be writing although none is linked yet.
     peers.0.has_met_daemon.store(true, Ordering::SeqCst);
-    let driver = Arc::new(Driver::new(peers.clone(), config));
+    let driver = Arc::new(Driver::new(peers.clone(), members.clone(), config));
     let _ = peers.0.mesh.set(Arc::downgrade(&driver));
-    // Whoever dials a daemon grants it everything. So with tokens, it offers its address only once a member has
-    // confirmed that its own token grants as much.
-    if !driver.requires_tokens() {
-        driver.begin_offering();
-    } else if peers.dialer().token().is_none() {
-        tracing::warn!("this daemon needs an access token to dial the other members of the mesh");
+    if driver.requires_tokens() && peers.dialer().token().is_none() {
+        tracing::warn!(
+            "this daemon needs an access token to dial the other members of the mesh, and to be dialed"
+        );
     }
-    if let Some(dir) = data_dir {
-        driver.learn(Offers::load(&dir));
-        tasks.spawn(Arc::clone(&driver).keep_saved(dir));
-    }
+    // This puts the daemon's own row into the table before anybody can ask for it.
+    driver.poll();
+
     let neighbours = peers.0.lanes.neighbours();
     let answering = Arc::clone(&driver);
-    neighbours.answer(exchange::MESH, move |from, question| {
+    neighbours.answer(exchange::MEMBERS, move |from, question| {
         exchange::answer(Arc::clone(&answering), from, question)
+    });
+    let answering = Arc::clone(&driver);
+    neighbours.answer(outdated::MESH, move |from, question| {
+        outdated::answer(Arc::clone(&answering), from, question)
     });
     let following = Arc::clone(&driver);
     let links = neighbours.for_each(move |neighbour| exchange::follow(Arc::clone(&following), neighbour));
-    tasks.spawn_essential("the exchange of addresses", links);
+    tasks.spawn_essential("the exchange of members", links);
     tasks.spawn_essential("the mesh", driver.run());
 }
 
@@ -75,8 +94,12 @@ fn rules(peers: &Peers, own_address: &str) -> Rules {
     Rules::new(&Vec::from_iter(seeds.chain(Target::parse(own_address).ok())))
 }
 
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Driver {
-    fn new(peers: Peers, config: &Config) -> Self {
+    fn new(peers: Peers, members: Members, config: &Config) -> Self {
         let address = config.address.clone();
         let name = match rules(&peers, &address).check(&address) {
             Ok(_) => address.clone(),
@@ -85,59 +108,37 @@ impl Driver {
                 platform::store_of(config.id).to_string()
             }
         };
-        let mesh = Mesh::new(name, reserved::strip(&config.interest));
-        let store = MemberStatus::id_of(config.id).unwrap_or_default();
+        let mut mesh = Mesh::new(name, reserved::strip(&config.interest));
+        mesh.set_accepted(!peers.0.dialed.connector().handshake.requires_tokens);
         Driver {
             peers,
+            members,
             address,
             started: Instant::now(),
-            mesh: Mutex::new(mesh.with_identity(store, config.name.clone())),
+            mesh: Mutex::new(mesh),
             changed: Notify::new(),
-            cursor: watch::Sender::new(0),
+            reloads: AtomicU64::new(0),
             wires: Mutex::default(),
+            failures: Mutex::default(),
+            told: Mutex::default(),
+            search_turn: Arc::default(),
         }
     }
 
-    /// The members with a store that offer an address, sorted by their ids.
-    pub(crate) fn offered(&self) -> Vec<MemberStatus> {
-        let mut members = SortedMap::new();
-        for offer in
-            self.mesh().directory().since(0).filter(|offer| !offer.is_retired && !offer.store.is_empty())
-        {
-            let member = MemberStatus {
-                id: offer.store.clone(),
-                name: offer.name.clone(),
-                address: offer.address.clone(),
-                ..MemberStatus::default()
-            };
-            members.insert(offer.store.clone(), member);
-        }
-        members.into_values().collect()
+    /// What this member shows when it is dialed. An open daemon shows nothing, because anybody can dial it.
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        let token = self.peers.dialer().token().filter(|_| self.requires_tokens())?;
+        Some(Identity::new(token, &self.address))
     }
 
-    pub(crate) fn retire(&self, member: &MemberStatus) {
-        self.change(|mesh| mesh.retire(&member.id));
-    }
-
-    pub(crate) fn is_retired(&self, member: &MemberStatus) -> bool {
-        self.mesh().directory().is_retired(&member.address)
-    }
-
-    pub(crate) fn set_missed(&self, addresses: Vec<String>) {
-        self.change(|mesh| mesh.set_missed(self.now(), addresses));
-    }
-
-    /// Tells when an offer has changed.
-    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
-        self.cursor.subscribe()
+    /// A reload may have mended this daemon's certificate or its token, so the members that have failed try again.
+    pub(crate) fn renew_offer(&self) {
+        self.reloads.fetch_add(1, Ordering::Relaxed);
+        self.changed.notify_one();
     }
 
     fn mesh(&self) -> MutexGuard<'_, Mesh> {
-        self.mesh.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn wires(&self) -> MutexGuard<'_, SortedMap<String, Arc<Wire>>> {
-        self.wires.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.mesh)
     }
 
     fn change(&self, change: impl FnOnce(&mut Mesh)) {
@@ -165,37 +166,22 @@ impl Driver {
         self.started.elapsed().as_millis() as Millis
     }
 
-    fn begin_offering(&self) {
-        if self.rules().check(&self.address).is_ok() {
-            self.change(Mesh::begin_offering);
-        }
-    }
-
-    fn learn(&self, offers: Offers) {
-        let rules = self.rules();
-        let mut offers = offers.within(self.cluster());
-        offers.retain(|offer| rules.check(&offer.address).is_ok());
-        self.change(|mesh| {
-            for offer in offers {
-                mesh.handle_offer(&Arc::new(offer));
-            }
-        });
-    }
-
     /// The learned address that has led to a neighbour.
     fn learned_as(&self, neighbour: &Neighbour) -> Option<String> {
-        let wires = self.wires();
+        let wires = lock(&self.wires);
         let found = wires.iter().find(|(_, wire)| std::ptr::eq(Arc::as_ptr(wire), neighbour.wire()));
         found.map(|(address, _)| address.clone())
     }
 
     async fn run(self: Arc<Self>) {
+        let mut table = self.members.changes();
         loop {
             let deadline = self.poll();
             let pause = Duration::from_millis(deadline.unwrap_or(0).saturating_sub(self.now()));
             tokio::select! {
                 biased; // deterministic, so that simulations are reproducible
                 () = self.changed.notified() => {}
+                Ok(()) = table.changed() => {}
                 () = self.peers.0.dialed.replaced() => {}
                 () = sleep(pause), if deadline.is_some() => {}
             }
@@ -204,16 +190,23 @@ impl Driver {
 
     /// Returns the next deadline.
     fn poll(self: &Arc<Self>) -> Option<Millis> {
+        let rules = self.rules();
+        let offers = self.members.read(|directory| usable_offers(directory, &rules));
         let seeds = self.shared_seeds();
         let mut mesh = self.mesh();
         mesh.set_seeds(seeds);
+        mesh.retain_offers(|address| offers.contains_key(address));
+        for offer in offers.values() {
+            mesh.handle_offer(offer);
+        }
         let actions = mesh.poll(self.now());
         let spare = mesh.spare_seeds();
-        let cursor = mesh.directory().cursor();
         let deadline = mesh.next_deadline();
+        // Nobody dials a member again that its ring no longer needs, so its failure could never be cleared.
+        lock(&self.failures).retain(|failure| mesh.has_skipped(&failure.address));
         drop(mesh);
 
-        self.cursor.send_if_modified(|known| std::mem::replace(known, cursor) != cursor);
+        self.tell_table();
         self.peers.0.dialed.set_resting(spare);
         for action in actions {
             match action {
@@ -232,6 +225,42 @@ impl Driver {
         deadline
     }
 
+    fn tell_table(&self) {
+        let verifier = self.connector().handshake.verifier.as_ref();
+        let token_id = verifier.zip(self.peers.dialer().token()).and_then(|(it, token)| it.token_id(&token));
+        let current = Told { offer: self.own_offer(), token_id, failures: self.failures_to_tell() };
+        let mut told = lock(&self.told);
+        if told.as_ref() != Some(&current) {
+            *told = Some(current.clone());
+            self.members.change(|directory| {
+                directory.set_offer(current.offer, current.token_id);
+                directory.set_failures(current.failures);
+            });
+        }
+    }
+
+    fn own_offer(&self) -> Result<Offered, String> {
+        if let Err(reason) = self.rules().check(&self.address) {
+            return Err(format!("its own is of no use ({reason}), and --public-url names no other"));
+        }
+        let Offer { prefixes, seeds, .. } = self.mesh().own_offer();
+        Ok(Offered { number: self.reloads.load(Ordering::Relaxed), prefixes, seeds })
+    }
+
+    /// That a missing member cannot be dialed is no news.
+    fn failures_to_tell(&self) -> Vec<Failure> {
+        let mut failures = lock(&self.failures).clone();
+        if !failures.is_empty() {
+            self.members.read(|directory| {
+                let offering = directory.offering();
+                let is_connected = |(_, daemon): &(u64, &Daemon)| directory.reaches(&daemon.replica);
+                failures.retain(|failure| offering.get(failure.address.as_str()).is_some_and(is_connected));
+            });
+        }
+        failures.truncate(MAX_FAILURES);
+        failures
+    }
+
     /// The configured peers for which another member's link is as good as this one's. A query makes a link special.
     fn shared_seeds(&self) -> Vec<String> {
         let rules = self.rules();
@@ -241,28 +270,49 @@ impl Driver {
     }
 
     async fn dial(self: Arc<Self>, address: String, is_retry: bool) {
-        if let Ok(target) = self.rules().check(&address) {
-            let opened = |wire: Arc<Wire>| drop(self.wires().insert(address.clone(), wire));
-            if let Err(reason) = self.connector().link_once(&target, is_retry, opened).await
-                && !is_retry
-            {
-                tracing::info!(%address, %reason, "cannot reach a member of the mesh");
-            }
+        let member =
+            self.members.read(|it| it.offering().get(address.as_str()).map(|(_, it)| Daemon::clone(it)));
+        let mut cause = None;
+        if let Some((member, target)) = member.zip(self.rules().check(&address).ok()) {
+            let opened = |wire: Arc<Wire>| {
+                lock(&self.wires).insert(address.clone(), wire);
+                lock(&self.failures).retain(|failure| failure.address != address);
+            };
+            let result = self.connector().link_once(&target, &member, is_retry, opened).await;
+            cause = result.err().map(|failure| failure.to_string());
         }
-        self.wires().remove(&address);
-        self.change(|mesh| mesh.handle_dial_end(self.now(), &address));
+        lock(&self.wires).remove(&address);
+        if let Some(reason) = cause.as_ref().filter(|_| !is_retry) {
+            tracing::info!(%address, %reason, "cannot reach a member of the mesh");
+        }
+        // Both in one step, because a poll drops the failure of a member that it has not skipped.
+        self.change(|mesh| {
+            mesh.handle_dial_end(self.now(), &address);
+            if let Some(cause) = cause {
+                self.note_failure(address, &cause);
+            }
+        });
     }
 
-    async fn keep_saved(self: Arc<Self>, dir: PathBuf) {
-        let mut cursors = self.cursor.subscribe();
-        loop {
-            let offers = Offers::since(0, self.mesh().directory(), self.cluster());
-            if let Err(error) = offers.save(dir.clone()).await {
-                tracing::warn!(%error, "cannot save the addresses of the mesh");
-                sleep(SAVE_AGAIN_AFTER).await;
-            } else if cursors.changed().await.is_err() {
-                return;
-            }
+    fn note_failure(&self, address: String, cause: &str) {
+        let cause = cause.chars().take(MAX_CAUSE).collect();
+        let mut failures = lock(&self.failures);
+        match failures.iter_mut().find(|failure| failure.address == address) {
+            Some(known) => known.cause = cause,
+            None => failures.push(Failure { address, cause }),
         }
     }
+}
+
+/// The offers in the table whose addresses this daemon may dial.
+fn usable_offers(directory: &Directory, rules: &Rules) -> SortedMap<String, Offer> {
+    let mut offers = SortedMap::new();
+    for (address, (serial, daemon)) in directory.offering() {
+        if let Some(Offered { prefixes, seeds, .. }) = daemon.offer.clone()
+            && rules.check(address).is_ok()
+        {
+            offers.insert(address.to_owned(), Offer { serial, address: address.to_owned(), prefixes, seeds });
+        }
+    }
+    offers
 }

@@ -36,6 +36,15 @@ fn write(dir: &Path, addresses: &[String]) -> io::Result<()> {
     platform::fs::replace(&dir.join(FILE), text.as_bytes())
 }
 
+/// Returns whether there was such a file.
+pub(super) fn forget(dir: &Path) -> io::Result<bool> {
+    let exists = dir.join(FILE).try_exists()?;
+    if exists {
+        write(dir, &[])?;
+    }
+    Ok(exists)
+}
+
 /// The file of added peers, and what it holds.
 #[derive(Debug)]
 pub(super) struct SavedPeers {

@@ -1,15 +1,19 @@
-//! [`MemberStatus`]: the state of a daemon that is remembered because it has been linked.
+//! [`MemberStatus`]: the state of a daemon that belongs with this one, and is missed when it is away.
 
 use crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::internal::platform;
 
-/// A daemon with a store that has been linked to this one, and is neither a configured peer nor a paired device.
+use super::Status;
+
+/// A daemon with a store that is in this one's mesh. Without a mesh, it is one that has dialed this daemon, and is neither
+/// a configured peer nor a paired device.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct MemberStatus {
-    /// The id of its data directory, or of its fleet's database. Its replica ids start with the same digits.
+    /// The id of its data directory, or of its fleet's database. Its replica ids start with the same digits. If several
+    /// members run on copies of one directory, all but one of them have a suffix.
     pub id: String,
     /// The name that it last gave.
     pub name: String,
@@ -19,15 +23,48 @@ pub struct MemberStatus {
     pub address: String,
     /// The user that its access token names.
     pub user: Option<String>,
-    /// Whether it is linked to this daemon, or to another one of this daemon's fleet.
+    /// Whether it is linked to this daemon, to another one of this daemon's fleet, or to a connected member of the mesh.
     pub connected: bool,
     /// When it last became connected or disconnected, in milliseconds since 1970.
     pub since_ms: u64,
-    /// When it was last linked, in milliseconds since 1970. This can be a minute early.
+    /// When it was last connected, in milliseconds since 1970; 0 if that is not known. This can be a minute early.
     pub last_seen_ms: u64,
+    /// `connected` or `missing`. It is `unknown` for a member of 0.5.0 that may be linked only to others of that release.
+    pub state: String,
+    /// The release that it runs; empty for 0.5.0 and earlier.
+    pub release: String,
+    /// Whether it has a link to this daemon or its fleet, or has lost one. A link that is closed on purpose is not lost.
+    pub neighbour: bool,
 }
 
 impl MemberStatus {
+    pub(crate) const CONNECTED: &str = "connected";
+    pub(crate) const MISSING: &str = "missing";
+    pub(crate) const UNKNOWN: &str = "unknown";
+
+    /// Whether it is known not to be connected.
+    pub fn is_missing(&self) -> bool {
+        !self.connected && self.state != Self::UNKNOWN
+    }
+
+    /// The daemon that has reported a status, if it has a store.
+    pub(super) fn of_own(status: &Status) -> Option<Self> {
+        let now = platform::wall_clock_ms();
+        Some(MemberStatus {
+            id: Self::id_of(status.id.parse().ok()?)?,
+            name: status.name.clone(),
+            replica: status.id.clone(),
+            address: status.address.clone(),
+            user: None,
+            connected: true,
+            since_ms: now.saturating_sub(status.uptime_ms),
+            last_seen_ms: now,
+            state: Self::CONNECTED.to_owned(),
+            release: status.version.clone(),
+            neighbour: false,
+        })
+    }
+
     /// The id of a daemon's store, if it has one.
     pub(crate) fn id_of(daemon: ReplicaId) -> Option<String> {
         // In every release, the id of a daemon without a store is a UUID of version 7, which starts with a time before 2074.

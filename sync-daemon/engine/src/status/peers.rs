@@ -65,9 +65,13 @@ impl PeerStatus {
     }
 
     pub(super) fn of_member(member: &MemberStatus) -> Self {
+        let cause = match member.neighbour {
+            true => "its link has ended, and it has not come back",
+            false => "no path of links leads to it",
+        };
         PeerStatus {
             connected: member.connected,
-            error: (!member.connected).then(|| "its link has ended, and it has not come back".to_owned()),
+            error: (!member.connected).then(|| cause.to_owned()),
             since_ms: member.since_ms,
             id: Some(member.replica.clone()),
             name: Some(member.name.clone()),

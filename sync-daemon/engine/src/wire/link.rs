@@ -26,13 +26,17 @@ const FULL_PAUSE: Duration = Duration::from_millis(10);
 impl Wire {
     /// Applies what the two sides of a new link have agreed on in their handshake.
     pub fn agree(&self, terms: Terms) {
-        let _ = self.terms.set(terms);
+        let terms = self.terms.get_or_init(|| terms);
         self.throttle.limit_to(terms.limit);
         if terms.compresses {
             self.deflater.get_or_init(Default::default);
             // The round trip decides whether to compress, so it is measured before there is any content.
             self.measure_round_trip();
         }
+    }
+
+    pub(crate) fn terms(&self) -> Option<&Terms> {
+        self.terms.get()
     }
 
     /// Whether both sides are daemons that ask each other questions on the link.

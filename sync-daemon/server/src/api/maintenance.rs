@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use sync_daemon_engine::internal::documents::Documents;
+use sync_daemon_engine::internal::peers::Peers;
 use sync_daemon_services::internal::freeing::{self, Compacted};
 use sync_daemon_services::internal::versions::Versions;
 use sync_daemon_store::internal::embedded::{ReclaimError, StoreState};
@@ -34,8 +35,9 @@ async fn compact(request: Request) -> Response {
         Err(problem) => return problem.into(),
     };
     let versions = request.services().versions.clone();
+    let peers = request.services().peers.clone();
     // The work continues if the client or a proxy stops waiting.
-    let work = tokio::spawn(free_and_reclaim(request.documents().clone(), versions, store, frees));
+    let work = tokio::spawn(free_and_reclaim(request.documents().clone(), versions, peers, store, frees));
     let Ok(result) = work.await else { return stopping() };
     match result {
         Ok(answer) => ok("application/json", serde_json::to_string(&answer).unwrap_or_default() + "\n"),
@@ -47,6 +49,7 @@ async fn compact(request: Request) -> Response {
 async fn free_and_reclaim(
     documents: Documents,
     versions: Versions,
+    peers: Peers,
     store: Arc<StoreState>,
     frees: bool,
 ) -> Result<Compacted, ReclaimError> {
@@ -54,7 +57,7 @@ async fn free_and_reclaim(
     let bytes_before = store.disk_usage().store_bytes;
     let mut freed = None;
     if frees {
-        let result = freeing::free(&documents, &versions).await;
+        let result = freeing::free(&documents, &versions, &peers).await;
         freed = Some(result.map_err(|error| ReclaimError::Failed(error.to_string()))?);
     }
     let mut sizes = store.reclaim().await?;

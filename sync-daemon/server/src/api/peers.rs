@@ -45,7 +45,12 @@ struct NewPeer {
 }
 
 async fn list(request: Request) -> Response {
-    json_response(StatusCode::OK, &json!({ "peers": Vec::from_iter(listed(&request.services().peers)) }))
+    let members = match request.services().monitor.brief_status().await {
+        Ok(status) => status.all_members(),
+        Err(error) => return response::unavailable(error),
+    };
+    let peers = Vec::from_iter(listed(&request.services().peers));
+    json_response(StatusCode::OK, &json!({ "peers": peers, "members": members }))
 }
 
 async fn add(mut request: Request) -> Response {

@@ -1,6 +1,6 @@
 //! `/sync`: the WebSocket endpoint for daemons and apps that speak the native sync protocol.
 
-use hyper::StatusCode;
+use hyper::{HeaderMap, StatusCode};
 use sync_daemon_engine::internal::access::belonging::{PROBE, PROOFS};
 use sync_daemon_engine::internal::conn;
 use sync_daemon_engine::internal::net::admission::RetryAfter;
@@ -23,7 +23,7 @@ pub(super) fn screen<B>(services: &Services, caller: &Caller, http: &hyper::Requ
             caller.refused_cluster(&conflict);
         }
         let mut response = text(StatusCode::CONFLICT, &format!("{conflict}\n"));
-        services.greeting.write(response.headers_mut());
+        services.greeting.refusal().write(response.headers_mut());
         return Some(response);
     }
     if !http.headers().contains_key(PROBE) || !services.authenticator.is_required() {
@@ -33,6 +33,9 @@ pub(super) fn screen<B>(services: &Services, caller: &Caller, http: &hyper::Requ
     let proofs = access_token(http).and_then(|probe| services.authenticator.proofs(&probe));
     if let Some(proofs) = proofs.and_then(|proofs| proofs.try_into().ok()) {
         response.headers_mut().insert(PROOFS, proofs);
+    }
+    if let Some(identity) = services.peers.identity() {
+        identity.answer_probe(http.headers(), response.headers_mut());
     }
     Some(response)
 }
@@ -54,11 +57,16 @@ pub(super) async fn connect(request: Request) -> Response {
     let theirs = Greeting::read(request.headers());
     let own = request.services().greeting.answer_to(&theirs);
     let terms = own.terms_with(&theirs);
+    let mut answer = HeaderMap::new();
+    own.write(&mut answer);
+    if let Some(identity) = request.services().peers.identity() {
+        identity.answer_upgrade(request.headers(), &granted, &mut answer);
+    }
     let mut response = request.upgrade(granted, move |socket| async move {
         socket.wire().agree(terms);
         let ws = socket.into_websocket(conn::settings()).await;
         conn::serve(ws, false, Some(ticket), lanes).await;
     });
-    own.write(response.headers_mut());
+    response.headers_mut().extend(answer);
     response
 }

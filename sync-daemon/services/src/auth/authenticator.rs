@@ -8,6 +8,7 @@ use crdt::sync::Role;
 use futures_util::future::BoxFuture;
 use hyper::HeaderMap;
 use jsonwebtoken::Algorithm;
+use ring::hmac;
 use sync_daemon_engine::internal::access::{Granted, Withdrawable, belonging};
 use sync_daemon_engine::internal::peers::Peers;
 use sync_daemon_engine::internal::tasks::Tasks;
@@ -164,12 +165,17 @@ impl Authenticator {
 
     /// The [proofs](belonging) for a daemon's probe. There are none if more than the keys could accept its token.
     pub fn proofs(&self, probe: &str) -> Option<String> {
-        let token = Jwt::parse(probe).filter(|token| token.algorithm() == Some(Algorithm::HS256))?;
-        let signatures = self.0.keys.as_ref().filter(|_| !self.has_backend())?.signatures(&token);
+        let signatures = self.signatures_of(probe).filter(|_| !self.has_backend())?;
         Some(
             Vec::from_iter(signatures.iter().map(|signature| belonging::proof(signature.as_ref(), probe)))
                 .join(","),
         )
+    }
+
+    /// The signature that each shared key would give a token; `None` without keys, or for a token of another kind.
+    pub(super) fn signatures_of(&self, token: &str) -> Option<Vec<hmac::Tag>> {
+        let token = Jwt::parse(token).filter(|token| token.algorithm() == Some(Algorithm::HS256))?;
+        Some(self.0.keys.as_ref()?.signatures(&token))
     }
 
     /// A token that a known key has signed is accepted or refused here. Everything else is up to the backend.

@@ -140,6 +140,11 @@ impl Revocations {
         Holder { revocations: self.clone(), targets: [user, token], readable }
     }
 
+    /// The same for a daemon that may read everything, and is known only by these names.
+    pub(super) fn holder_of_all(&self, targets: [Option<Target>; 2]) -> Holder {
+        Holder { revocations: self.clone(), targets, readable: Interest::everything() }
+    }
+
     fn list(&self) -> Arc<List> {
         Arc::clone(&self.0.list.borrow())
     }

@@ -297,7 +297,7 @@ fn misses_a_peer(status: &Status) -> bool {
     let has_peer = status.links.iter().any(|link| link.role == "daemon" && link.device.is_none());
     (status.cluster_size > Some(1) && !has_peer)
         || status.peers.iter().any(|peer| !peer.connected)
-        || status.members.iter().any(|member| !member.connected)
+        || status.members.iter().any(|member| member.is_missing())
 }
 
 fn links(devices: &Devices) -> Vec<Neighbour> {

@@ -25,6 +25,8 @@ pub const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 const MAX_OTHER_PEERS: usize = 100;
 /// The maximum number of characters in the reason why a peer is down.
 const MAX_REASON: usize = 200;
+/// The same for a problem of the mesh, which also names two members and an address.
+const MAX_PROBLEM: usize = 500;
 
 /// Reads one figure from the traffic of a role.
 type Read = fn(&Traffic) -> u64;
@@ -261,11 +263,20 @@ impl Scrape {
             "When a configured peer, a member or a paired device last became connected or disconnected";
         self.gauges("peer_state_change_timestamp_seconds", help, since);
         let reasons = down().map(|peer| {
-            let reason = peer.error.as_deref().unwrap_or("connecting");
-            let reason: String = reason.chars().filter(|c| !c.is_control()).take(MAX_REASON).collect();
+            let reason = as_label(peer.error.as_deref().unwrap_or("connecting"), MAX_REASON);
             (labels([("peer", &peer.url), ("reason", &reason)]), 1)
         });
         self.gauges("peer_down_info", "Why a configured peer, a member or a paired device is down", reasons);
+
+        let problems = &status.mesh_problems;
+        self.gauge(
+            "mesh_problems",
+            "Reasons why the mesh may not heal when a member fails",
+            problems.len() as u64,
+        );
+        let reasons =
+            problems.iter().map(|problem| (labels([("reason", &as_label(problem, MAX_PROBLEM))]), 1));
+        self.gauges("mesh_problem_info", "Why the mesh may not heal when a member fails", reasons);
 
         let lags = lags(status, &expected);
         let events = lags.iter().map(|(peer, lag)| (label(peer), lag.events));
@@ -291,6 +302,11 @@ impl Scrape {
         });
         self.counters("webhook_deliveries", "Attempts to deliver a change to a webhook", deliveries);
     }
+}
+
+/// The start of a text from another daemon, without control characters.
+fn as_label(text: &str, length: usize) -> String {
+    text.chars().filter(|c| !c.is_control()).take(length).collect()
 }
 
 /// The lag of the expected peers by their URL, and of other linked daemons by their name. Of daemons with the same name,

@@ -63,7 +63,7 @@ pub(super) struct Neighbour {
 impl Report {
     pub(super) async fn of(monitor: &Monitor, store: &StoreHandle) -> Result<Report, PeerError> {
         let status = monitor.brief_status().await?;
-        let expected = status.expected_peers();
+        let expected = status.expected_neighbours();
         let mut traffic = status.link_traffic();
         traffic += status.client_traffic;
         let figures = Figures {

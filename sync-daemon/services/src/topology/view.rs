@@ -5,6 +5,7 @@ use std::time::Duration;
 use crdt::ReplicaId;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use serde::Serialize;
+use sync_daemon_engine::internal::status::{MemberStatus, Status};
 use sync_daemon_store::internal::platform;
 
 use super::report::{Figures, Neighbour, Report};
@@ -16,9 +17,21 @@ pub struct Network {
     id: String,
     daemons: Vec<Daemon>,
     links: Vec<Link>,
+    members: Vec<MemberStatus>,
+    mesh_problems: Vec<String>,
 }
 
 impl Network {
+    /// Adds what the answering daemon knows about the members.
+    pub(super) fn with_members(self, status: &Status) -> Self {
+        let mut members = status.all_members();
+        // A token for metrics may read this, but learns no users.
+        for member in &mut members {
+            member.user = None;
+        }
+        Network { members, mesh_problems: status.mesh_problems.clone(), ..self }
+    }
+
     /// Whether every reachable daemon has a report of at most this age.
     pub(super) fn has_reports_within(&self, age: Duration) -> bool {
         let is_fresh = |report: &Figures| Duration::from_millis(report.age_ms) <= age;
@@ -86,7 +99,7 @@ pub(super) fn network(own: Report, others: Vec<Report>) -> Network {
     let mut daemons = daemons(&reports, &reachable);
     daemons.retain(|daemon| known.contains(&daemon.id));
     daemons.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-    Network { id, daemons, links }
+    Network { id, daemons, links, members: Vec::new(), mesh_problems: Vec::new() }
 }
 
 /// The daemons with a report, in the order of `reports`, and then those that are only mentioned.

@@ -20,6 +20,7 @@ mod lock;
 mod log;
 mod maintenance;
 mod manual;
+mod members;
 mod natural;
 mod peers;
 mod remote;

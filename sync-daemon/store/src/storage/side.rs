@@ -25,8 +25,10 @@ pub enum Space {
     Bases = 9,
     /// The last states of deleted documents that had edits which the deleter had not seen.
     Dropped = 10,
-    /// The daemons that have been linked, and are missed when they are away.
+    /// The members as release 0.5.0 keeps them. They move into the table of members.
     Members = 11,
+    /// The table of members, in a shared store.
+    MemberTable = 12,
 }
 
 impl Space {

@@ -1,4 +1,4 @@
-//! Members learn addresses from the neighbours that they trust. Each keeps one question open, which is answered when
+//! Members get the table from the neighbours that they trust. Each keeps one question open, which is answered when
 //! there is news.
 
 use std::sync::Arc;
@@ -6,30 +6,40 @@ use std::time::Duration;
 
 use crdt::sync::internal::mesh::Origin;
 use serde::{Deserialize, Serialize};
+use sync_daemon_store::internal::platform::wall_clock_ms;
 
-use super::offers::Offers;
-use super::{Driver, NOT_NEEDED};
+use super::{Driver, NOT_NEEDED, outdated};
+use crate::members::{Attendance, Author, Directory, Entries, Standing, author_of_row};
 use crate::neighbours::{AskError, Neighbour, Topic};
 
-pub(super) const MESH: Topic<Question, Answer> = Topic::new("mesh");
-/// The pause between two questions, so that members that join together share an answer.
-const GATHER: Duration = Duration::from_millis(100);
+pub(super) const MEMBERS: Topic<Question, Answer> = Topic::new("members");
+/// The pause between two questions, so that changes that come together share an answer.
+pub(super) const GATHER: Duration = Duration::from_millis(100);
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Question {
-    cluster: Option<String>,
-    fingerprint: u64,
-    /// The cursor of the previous answer. Without one, the answer does not wait for news.
-    after: Option<u64>,
+#[serde(rename_all = "lowercase")]
+pub(super) enum Question {
+    /// The first question on a link, which is answered at once.
+    First { cluster: Option<String>, requires_tokens: bool, digest: Vec<u32> },
+    /// This waits for news since the cursor of the previous answer.
+    Next { cluster: Option<String>, after: u64 },
 }
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Answer {
-    offers: Offers,
+    entries: Entries,
     cursor: u64,
+    /// Only the first answer has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    welcome: Option<Welcome>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Welcome {
     requires_tokens: bool,
-    /// Whether the asker has dialed, and was granted everything.
-    vouches: bool,
+    /// Whether the asker's entries are taken, and the user that its token names.
+    is_trusted: bool,
+    user: Option<String>,
 }
 
 pub(super) async fn answer(
@@ -37,49 +47,74 @@ pub(super) async fn answer(
     from: Neighbour,
     question: Question,
 ) -> Result<Answer, String> {
-    if from.device().is_some() || question.cluster.as_deref() != driver.cluster() {
-        return Err("a mesh includes only daemons with the same cluster name".to_owned());
+    let (Question::First { cluster, .. } | Question::Next { cluster, .. }) = &question;
+    check_asker(&driver, &from, cluster.as_deref())?;
+    match question {
+        Question::First { requires_tokens, digest, .. } => {
+            let welcome = Welcome {
+                requires_tokens: driver.requires_tokens(),
+                is_trusted: is_trusted(&driver, &from) && (requires_tokens || !driver.requires_tokens()),
+                user: from.granted().subject().map(ToString::to_string),
+            };
+            let (entries, cursor) = driver.members.read(|it| (it.differing(&digest), it.cursor()));
+            Ok(Answer { entries, cursor, welcome: Some(welcome) })
+        }
+        Question::Next { after, .. } => {
+            let news =
+                |directory: &Directory| Some(directory.since(after, from.link())).filter(|it| !it.is_empty());
+            let (entries, cursor) = wait_for_news(&driver, news).await;
+            Ok(Answer { entries, cursor, welcome: None })
+        }
     }
-    let mut cursors = driver.cursor.subscribe();
-    // The driver holds the sender, so the channel cannot close.
-    let _ = cursors.wait_for(|cursor| Some(*cursor) > question.after).await;
-    let mesh = driver.mesh();
-    let directory = mesh.directory();
-    let has_all = directory.fingerprint() == question.fingerprint;
-    let after = if has_all { directory.cursor() } else { question.after.unwrap_or(0) };
-    Ok(Answer {
-        offers: Offers::since(after, directory, driver.cluster()),
-        cursor: directory.cursor(),
-        requires_tokens: driver.requires_tokens(),
-        vouches: !from.is_dialed() && from.is_fully_trusted(),
-    })
 }
 
-/// Tells the mesh about a link, and learns from it. This is dropped when the link ends.
+pub(super) fn check_asker(driver: &Driver, from: &Neighbour, cluster: Option<&str>) -> Result<(), String> {
+    if from.granted().has_expired() {
+        return Err("the permissions of this link have ended".to_owned());
+    }
+    if from.device().is_some() || cluster != driver.cluster() {
+        return Err("a mesh includes only daemons with the same cluster name".to_owned());
+    }
+    Ok(())
+}
+
+/// Waits until `news` finds something, and returns that with the table's cursor.
+pub(super) async fn wait_for_news<T>(driver: &Driver, news: impl Fn(&Directory) -> Option<T>) -> (T, u64) {
+    let mut changes = driver.members.changes();
+    loop {
+        if let Some(found) = driver.members.read(|directory| Some((news(directory)?, directory.cursor()))) {
+            return found;
+        }
+        // The driver holds the sender, so the channel cannot close.
+        let _ = changes.changed().await;
+    }
+}
+
+/// Tells the mesh and the table about a link, and learns from it. This is dropped when the link ends.
 pub(super) async fn follow(driver: Arc<Driver>, neighbour: Neighbour) {
     if neighbour.device().is_some() {
         return;
     }
-    let _link = Linked { driver: &driver, neighbour: &neighbour };
-    let learned_as = driver.learned_as(&neighbour);
-    let origin = match learned_as {
-        Some(_) => Origin::Learned,
-        None if neighbour.url().is_some() => Origin::Seed,
-        None => Origin::Incoming,
-    };
-    driver.change(|mesh| mesh.handle_link_up(neighbour.link(), None, origin));
-    // A daemon that has another address now has other places on the rings too.
-    let has_moved = learned_as.is_some_and(|address| address != neighbour.peer().address);
-    if !has_moved && is_trusted(&driver, &neighbour) {
-        let result = learn(&driver, &neighbour, origin).await;
+    let mut link = Link::new(&driver, &neighbour);
+    if link.has_moved() {
+        return neighbour.disconnect(NOT_NEEDED);
+    }
+    if is_trusted(&driver, &neighbour) {
+        let mut result = learn(&mut link).await;
+        if matches!(result, Err(AskError::Refused(_))) && link.attendance.is_none() {
+            result = outdated::learn(&mut link).await;
+        }
         if let Err(error @ (AskError::Outdated | AskError::Refused(_))) = result
             && let Some(peer) = neighbour.url()
         {
             tracing::warn!(peer, %error, "cannot learn addresses from a peer; it needs --mesh too");
         }
     }
-    if origin == Origin::Learned {
-        neighbour.disconnect(NOT_NEEDED);
+    if link.origin == Origin::Learned {
+        return neighbour.disconnect(NOT_NEEDED);
+    }
+    if link.attendance.is_none() {
+        link.attendance = Some(driver.members.attend(&neighbour, author_of_row(&neighbour), |_| {}));
     }
     neighbour.ended().await;
 }
@@ -96,35 +131,78 @@ fn is_trusted(driver: &Driver, neighbour: &Neighbour) -> bool {
     !open.any(|target| neighbour.url() == Some(target.status().url.as_str()))
 }
 
-async fn learn(driver: &Driver, neighbour: &Neighbour, origin: Origin) -> Result<(), AskError> {
-    let mut after = None;
+/// Returns without an error if the neighbour turns out to be no member.
+async fn learn(link: &mut Link<'_>) -> Result<(), AskError> {
+    let Link { driver, neighbour, .. } = *link;
+    let cluster = driver.cluster().map(str::to_owned);
+    let digest = driver.members.read(Directory::digest);
+    let question =
+        Question::First { cluster: cluster.clone(), requires_tokens: driver.requires_tokens(), digest };
+    let Answer { entries, mut cursor, welcome } = neighbour.ask(MEMBERS, &question).await?;
+    let Some(welcome) = welcome.filter(|it| it.requires_tokens || !driver.requires_tokens()) else {
+        return Ok(());
+    };
+
+    let source = Some(neighbour.link());
+    let standing = Standing { is_trusted: welcome.is_trusted, user: welcome.user };
+    link.admit(Author::Itself, standing, |directory| directory.merge(wall_clock_ms(), entries, source));
     loop {
-        let fingerprint = driver.mesh().directory().fingerprint();
-        let question = Question { cluster: driver.cluster().map(str::to_owned), fingerprint, after };
-        let answer = neighbour.ask(MESH, &question).await?;
-        if driver.requires_tokens() && !answer.requires_tokens {
-            return Ok(());
-        }
-        if after.is_none() {
-            let member = Some(neighbour.peer().address.clone());
-            driver.change(|mesh| mesh.handle_link_up(neighbour.link(), member, origin));
-            if answer.vouches {
-                driver.begin_offering();
-            }
-        }
-        driver.learn(answer.offers);
-        after = Some(answer.cursor);
         tokio::time::sleep(GATHER).await;
+        let answer =
+            neighbour.ask(MEMBERS, &Question::Next { cluster: cluster.clone(), after: cursor }).await?;
+        driver.members.change(|directory| directory.merge(wall_clock_ms(), answer.entries, source));
+        cursor = answer.cursor;
     }
 }
 
-/// Reports the end of a link when it is dropped.
-struct Linked<'a> {
-    driver: &'a Driver,
-    neighbour: &'a Neighbour,
+/// A link as the mesh and the table know it. They learn of its end when this is dropped.
+pub(super) struct Link<'a> {
+    pub(super) driver: &'a Driver,
+    pub(super) neighbour: &'a Neighbour,
+    /// The learned address that has led to it.
+    learned_as: Option<String>,
+    origin: Origin,
+    attendance: Option<Attendance>,
 }
 
-impl Drop for Linked<'_> {
+impl<'a> Link<'a> {
+    fn new(driver: &'a Driver, neighbour: &'a Neighbour) -> Self {
+        let learned_as = driver.learned_as(neighbour);
+        let origin = match learned_as {
+            Some(_) => Origin::Learned,
+            None if neighbour.url().is_some() => Origin::Seed,
+            None => Origin::Incoming,
+        };
+        driver.change(|mesh| mesh.handle_link_up(neighbour.link(), None, origin));
+        Link { driver, neighbour, learned_as, origin, attendance: None }
+    }
+
+    /// A daemon that has another address now has other places on the rings too.
+    fn has_moved(&self) -> bool {
+        self.learned_as.as_ref().is_some_and(|address| *address != self.neighbour.peer().address)
+    }
+
+    /// Counts the neighbour as a member of the mesh. `learn` takes its first answer.
+    pub(super) fn admit(&mut self, author: Author, standing: Standing, learn: impl FnOnce(&mut Directory)) {
+        let Link { driver, neighbour, origin, .. } = *self;
+        // The other side has seen this daemon's token only if this one has dialed it.
+        let standing = Some(standing).filter(|_| neighbour.is_dialed());
+        driver.change(|mesh| {
+            mesh.handle_link_up(neighbour.link(), Some(neighbour.peer().address.clone()), origin);
+            if let Some(standing) = &standing {
+                mesh.set_accepted(standing.is_trusted || !driver.requires_tokens());
+            }
+        });
+        self.attendance = Some(driver.members.attend(neighbour, author, |directory| {
+            if let Some(standing) = standing {
+                directory.set_standing(standing);
+            }
+            learn(directory);
+        }));
+    }
+}
+
+impl Drop for Link<'_> {
     fn drop(&mut self) {
         self.driver.change(|mesh| mesh.handle_link_down(self.neighbour.link()));
     }

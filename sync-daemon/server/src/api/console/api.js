@@ -29,7 +29,16 @@ import { sentence } from './format.js'
  * @property {number} to_behind
  * @property {number} lag_ms
  *
- * @typedef {{ id: string, daemons: Daemon[], links: Link[] }} Network
+ * @typedef {object} Member
+ * @property {string} id
+ * @property {string} name
+ * @property {string} replica
+ * @property {string} address
+ * @property {'connected' | 'missing' | 'unknown'} state
+ * @property {string} release
+ * @property {number} last_seen_ms
+ *
+ * @typedef {{ id: string, daemons: Daemon[], links: Link[], members?: Member[], mesh_problems?: string[] }} Network
  *
  * @typedef {object} Client
  * @property {number} id

@@ -1,7 +1,7 @@
 // Judges the daemons and links of a network: the words and colours that the graph and the tables share.
 import { duration, plural, sentence } from './format.js'
 
-/** @import { Daemon, Link, Network } from './api.js' */
+/** @import { Daemon, Link, Member, Network } from './api.js' */
 /** @typedef {{ style: 'good' | 'late' | 'bad' | 'muted', label: string }} Health */
 
 /** A busy link always has edits in flight. It counts as behind once the oldest has waited this long. */
@@ -31,6 +31,15 @@ export function daemonHealth({ reachable, report }) {
 }
 
 /**
+ * @param {Member} member
+ * @returns {Health}
+ */
+export function memberHealth({ state }) {
+  if (state === 'connected') return { style: 'good', label: state }
+  return { style: state === 'missing' ? 'bad' : 'muted', label: state }
+}
+
+/**
  * A few words to go under a daemon's name.
  * @param {Daemon} daemon
  */
@@ -44,12 +53,16 @@ export function daemonDetail(daemon) {
  * @param {Network} network
  * @param {(id: string) => string} nameOf
  */
-export function problems({ daemons, links }, nameOf) {
+export function problems({ daemons, links, members = [], mesh_problems = [] }, nameOf) {
   const ofDaemons = daemons.flatMap(({ name, reachable, report }) => {
     if (!reachable) return `${name} is unreachable${report ? `; its last report is ${duration(report.age_ms)} old` : ''}.`
     return report?.problem ? `${name}: ${sentence(report.problem)}` : []
   })
   const ofLinks = links.filter(link => link.state === 'down').map(({ from, to, error }) =>
     `The link between ${nameOf(from)} and ${nameOf(to)} is down${error ? `: ${error}` : ''}.`)
-  return [...ofDaemons, ...ofLinks]
+  // A missing member that the graph shows has been named as unreachable already.
+  const ofMembers = members
+    .filter(({ state, replica }) => state === 'missing' && !daemons.some(daemon => daemon.id === replica))
+    .map(({ name }) => `${name} is missing.`)
+  return [...ofDaemons, ...ofMembers, ...ofLinks, ...mesh_problems.map(problem => `The mesh may not heal: ${problem}.`)]
 }

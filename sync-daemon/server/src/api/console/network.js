@@ -4,10 +4,10 @@ import { chart } from './chart.js'
 import { byId, html, keyedList, setText, showText, table } from './dom.js'
 import { bytes, compact, compareNames, count, duration, plural } from './format.js'
 import { graph } from './graph.js'
-import { daemonHealth, linkHealth, problems } from './health.js'
+import { daemonHealth, linkHealth, memberHealth, problems } from './health.js'
 import { HISTORY_MS, Rates } from './rates.js'
 
-/** @import { Daemon, Link, Network, Report } from './api.js' */
+/** @import { Daemon, Link, Member, Network, Report } from './api.js' */
 /** @import { Column } from './dom.js' */
 /** @import { Sample } from './rates.js' */
 
@@ -63,6 +63,15 @@ const showDaemons = table(byId('daemons'), daemon => daemon.id, /** @type {Colum
   { title: 'Address', layout: 'wide', text: daemon => daemon.address },
 ]))
 
+const showMembers = table(byId('members'), member => `${member.id} ${member.replica}`, /** @type {Column<Member>[]} */ ([
+  { title: 'Member', text: member => member.name || '(no name)' },
+  { title: 'State', text: member => memberHealth(member).label, style: member => `state ${memberHealth(member).style}` },
+  { title: 'Last seen', layout: 'number', text: lastSeen },
+  { title: 'Release', text: member => member.release || '0.5.0 or earlier' },
+  { title: 'Id', text: member => member.id },
+  { title: 'Address', layout: 'wide', text: member => member.address },
+]))
+
 const showLinks = table(byId('links'), link => `${link.from} ${link.to}`, /** @type {Column<Link>[]} */ ([
   { title: 'Link', text: link => `${nameOf(link.from)} → ${nameOf(link.to)}` },
   { title: 'State', text: link => linkHealth(link).label, style: link => `state ${linkHealth(link).style}` },
@@ -70,6 +79,12 @@ const showLinks = table(byId('links'), link => `${link.from} ${link.to}`, /** @t
   { title: 'Unconfirmed', text: unconfirmed },
   { title: 'Last error', layout: 'wide', text: link => link.error ?? '' },
 ]))
+
+/** @param {Member} member */
+function lastSeen({ state, last_seen_ms }) {
+  if (state === 'connected') return 'now'
+  return last_seen_ms === 0 ? 'never' : `${duration(Math.max(0, Date.now() - last_seen_ms))} ago`
+}
 
 /**
  * A daemon that is reachable has kept running since its last report.
@@ -111,7 +126,7 @@ function showShare(id, working, all) {
 
 function draw() {
   if (!network) return
-  const { id, daemons, links } = network
+  const { id, daemons, links, members = [] } = network
   const selected = daemons.some(daemon => daemon.id === selectedId) ? selectedId : id
   const reachable = daemons.filter(daemon => daemon.reachable)
   showShare('daemon-count', reachable.length, daemons.length)
@@ -124,6 +139,8 @@ function draw() {
   drawGraph(network, selected)
   drawCharts(selected)
   showDaemons(daemons)
+  showMembers(members)
+  byId('members-section').hidden = members.length === 0
   showLinks(links, 'This daemon has no peers. Start another one with --peer to link them.')
 }
 
@@ -137,7 +154,8 @@ function drawCharts(id) {
 }
 
 /** @param {Network} network */
-function sortByName({ daemons, links }) {
+function sortByName({ daemons, links, members }) {
+  members?.sort((a, b) => compareNames(a.name, b.name))
   daemons.sort((a, b) => compareNames(a.name, b.name))
   const ranks = new Map(daemons.map((daemon, rank) => [daemon.id, rank]))
   /** @param {string} id */

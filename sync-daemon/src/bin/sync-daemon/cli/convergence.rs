@@ -2,6 +2,7 @@
 
 mod discovery;
 mod route;
+mod unseen;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
@@ -11,10 +12,12 @@ use sync_daemon_services::internal::devices::Comparison;
 
 use super::backup::progress::count;
 use super::client::Client;
-use super::{NOT_CONVERGED, SUCCESS, natural, peers};
+use super::inspect::describe_dropped;
+use super::{NOT_CONVERGED, SUCCESS, members, natural};
 use crate::output::{self, WriteError, outln};
 use discovery::Discovery;
 use route::{Route, ask_all};
+use unseen::Unseen;
 
 /// With more daemons than this, the table has a row for each instead of a column.
 const MAX_COLUMNS: usize = 8;
@@ -38,8 +41,8 @@ struct Survey {
     unreachable: SortedSet<String>,
     /// The ids of the linked daemons whose status may not be read.
     limited: SortedSet<String>,
-    /// The remembered daemons that are linked nowhere, each after the name of a daemon that misses it.
-    missing: Vec<(String, MemberStatus)>,
+    /// The remembered daemons that are linked nowhere, once for each daemon that misses them.
+    missing: Vec<Unseen>,
     /// The ids of the daemons whose documents differ from those of the nearest daemon that carries them.
     differing: SortedSet<String>,
     /// The reasons why the cluster does not count as converged.
@@ -64,10 +67,11 @@ pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> any
     let converged = survey.problems.is_empty();
     if json {
         daemons.sort_by_cached_key(|status| natural::key(&status.name));
-        let missing = Vec::from_iter(survey.missing.iter().map(|(_, member)| member));
+        let missing = Vec::from_iter(survey.missing_members().map(|(member, _)| member));
         output::json(&serde_json::json!({
             "converged": converged,
             "problems": survey.problems,
+            "warnings": survey.warnings(),
             "unreachable": survey.unreachable,
             "missing": missing,
             "daemons": daemons,
@@ -98,34 +102,14 @@ impl Survey {
         self.members.len() + self.limited.len()
     }
 
-    /// The remembered daemons to which the check has found no link, each after the name of one that remembers it.
-    fn unseen(&self) -> Vec<(String, MemberStatus)> {
-        let ids =
-            self.statuses().flat_map(|status| daemon_links(status).map(|link| &link.id).chain([&status.id]));
-        let stores: SortedSet<String> =
-            ids.map(|id| id.replace('-', "").chars().take(16).collect()).collect();
-        let mut unseen = Vec::new();
-        for status in self.statuses() {
-            for member in status.members.iter().filter(|member| !stores.contains(&member.id)) {
-                unseen.push((status.name.clone(), member.clone()));
-            }
-        }
-        // The neighbours of a member of a mesh may have died with it.
-        for status in self.statuses().take(1).filter(|_| self.limited.is_empty()) {
-            for member in status.mesh.iter().filter(|member| !stores.contains(&member.id)) {
-                if unseen.iter().all(|(_, known)| known.id != member.id) {
-                    unseen.push((status.name.clone(), member.clone()));
-                }
-            }
-        }
-        unseen.sort_by_cached_key(|(_, member)| (natural::key(&member.name), member.id.clone()));
-        unseen
+    fn unseen(&self) -> Vec<Unseen> {
+        unseen::find(&Vec::from_iter(self.statuses()), self.limited.is_empty())
     }
 
     fn check_completeness(&mut self) {
         self.missing = self.unseen();
-        self.missing.retain(|(_, member)| !member.connected);
-        let missing = SortedSet::from_iter(self.missing.iter().map(|(_, member)| &member.id)).len();
+        self.missing.retain(|unseen| !unseen.member.connected);
+        let missing = SortedSet::from_iter(self.missing.iter().map(|unseen| &unseen.member.id)).len();
         if let Some(size) = self.unmet_size() {
             self.problems.push(format!("the cluster size is {size}, but only {} answered", self.size()));
         } else if missing > 0 {
@@ -349,10 +333,13 @@ impl Survey {
         if with_limits > 0 {
             outln!("the verdict covers only what access tokens allow for {}", count(with_limits, "daemon"))?;
         }
-        let elsewhere = self.unseen().into_iter().filter(|(_, member)| member.connected);
-        let elsewhere = SortedSet::from_iter(elsewhere.map(|(_, member)| member.id)).len() as u64;
+        let elsewhere = self.unseen().into_iter().filter(|unseen| unseen.member.connected);
+        let elsewhere = SortedSet::from_iter(elsewhere.map(|unseen| unseen.member.id)).len() as u64;
         if elsewhere > 0 {
-            outln!("the verdict leaves out {} of other daemons in the fleet", count(elsewhere, "member"))?;
+            let has_fleet = self.statuses().any(|status| status.fleet.is_some());
+            let whose =
+                if has_fleet { "of other daemons in the fleet" } else { "that cannot be asked from here" };
+            outln!("the verdict leaves out {} {whose}", count(elsewhere, "member"))?;
         }
         for status in self.statuses() {
             let hidden = self.limited_links(status).count() as u64;
@@ -376,9 +363,50 @@ impl Survey {
                     device.name
                 )?;
             }
-            for warning in &status.copies {
-                outln!("warning from {}: {warning}", status.name)?;
+        }
+        Ok(())
+    }
+
+    /// What needs the operator's attention, although it does not keep the daemons from converging.
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        // The members of a mesh share their problems, so each is told once.
+        let mut told = SortedSet::new();
+        for status in self.statuses() {
+            let of_mesh = status.mesh_problems.iter().filter(|problem| told.insert(*problem));
+            warnings.extend(of_mesh.map(|problem| format!("warning: {problem}")));
+            for warning in status.copies.iter().cloned().chain(describe_dropped(status)) {
+                warnings.push(format!("warning from {}: {warning}", status.name));
             }
+        }
+        warnings
+    }
+
+    fn print_warnings(&self) -> Result<(), WriteError> {
+        for warning in self.warnings() {
+            outln!("{warning}")?;
+        }
+        Ok(())
+    }
+
+    /// Each missing member as the daemon that has seen it last describes it, with all reports about it.
+    fn missing_members(&self) -> impl Iterator<Item = (&MemberStatus, &[Unseen])> {
+        self.missing.chunk_by(|a, b| a.member.id == b.member.id).filter_map(|reports| {
+            let latest = reports.iter().max_by_key(|report| report.member.last_seen_ms)?;
+            Some((&latest.member, reports))
+        })
+    }
+
+    fn print_missing(&self) -> Result<(), WriteError> {
+        for (member, reports) in self.missing_members() {
+            // In a mesh everybody misses it, so only its neighbours are named if there are any.
+            let has_neighbour = reports.iter().any(|report| report.member.neighbour);
+            let named = reports.iter().filter(|report| report.member.neighbour || !has_neighbour);
+            let observers = Vec::from_iter(named.take(MAX_COLUMNS).map(|report| report.observer.as_str()));
+            outln!("{}: {}", observers.join(", "), members::describe_missing(member))?;
+        }
+        if !self.missing.is_empty() {
+            outln!("{}", members::RETIRE_HINT)?;
         }
         Ok(())
     }
@@ -386,15 +414,8 @@ impl Survey {
     fn print(&self) -> Result<(), WriteError> {
         self.print_table()?;
         self.print_notes()?;
-        for reports in self.missing.chunk_by(|(_, a), (_, b)| a.id == b.id) {
-            let observers = Vec::from_iter(reports.iter().map(|(name, _)| name.as_str()));
-            if let Some((_, member)) = reports.iter().max_by_key(|(_, member)| member.last_seen_ms) {
-                outln!("{}: {}", observers.join(", "), peers::describe_missing(member))?;
-            }
-        }
-        if !self.missing.is_empty() {
-            outln!("{}", peers::RETIRE_HINT)?;
-        }
+        self.print_warnings()?;
+        self.print_missing()?;
         for problem in &self.problems {
             outln!("{problem}")?;
         }

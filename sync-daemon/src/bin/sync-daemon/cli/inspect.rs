@@ -107,7 +107,10 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     for peer in status.peers.iter().filter(|peer| !peer.connected) {
         outln!("{}", describe_outage(peer))?;
     }
-    super::peers::show_missing(&status.members)?;
+    super::members::show_missing(&status.members)?;
+    for problem in &status.mesh_problems {
+        outln!("warning: {problem}")?;
+    }
     if !status.withheld.is_empty() {
         outln!(
             "warning: in the last ten minutes, edits under the ids of other users were refused in {}. After a restore with --strict-authors, run with --allow-relay",
@@ -120,12 +123,8 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
             status.deletion_conflicts.join(", ")
         )?;
     }
-    if status.dropped_copies > 0 {
-        outln!(
-            "warning: deletions have dropped edits in {} (copies kept: {}). Run `dropped export NAME` to save one, and then `dropped discard NAME`",
-            status.dropped_documents.join(", "),
-            status.dropped_copies
-        )?;
+    if let Some(warning) = describe_dropped(&status) {
+        outln!("warning: {warning}")?;
     }
     for warning in &status.copies {
         outln!("warning: {warning}")?;
@@ -159,6 +158,9 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     let mut links = Vec::from_iter(&status.links);
     links.sort_by_cached_key(|link| super::natural::key(&link.name));
     output::table(&header, links.into_iter().map(row))?;
+    if status.in_mesh {
+        super::members::show_table(&status.all_members())?;
+    }
     super::devices::show(&status.devices)?;
     if let Some(clients) = describe_clients(&status) {
         outln!("{clients}")?;
@@ -182,6 +184,17 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!("compacted {documents} from {bytes_before} B to {bytes_after} B; {waiting} pending")?;
     }
     Ok(SUCCESS)
+}
+
+/// Says which dropped copies a daemon keeps, if any.
+pub(super) fn describe_dropped(status: &Status) -> Option<String> {
+    (status.dropped_copies > 0).then(|| {
+        format!(
+            "deletions have dropped edits in {} (copies kept: {}). Run `dropped export NAME` to save one, and then `dropped discard NAME`",
+            status.dropped_documents.join(", "),
+            status.dropped_copies
+        )
+    })
 }
 
 /// Says what part a daemon plays on its database.

@@ -58,8 +58,8 @@ pub(super) struct CompactArgs {
 Example:
   sync-daemon new-identity --data-dir /var/lib/sync-daemon
 
-Run this on the copy, while its daemon is stopped. The documents stay. The rights of bounded counters stay with \
-the original. A directory that was only moved must keep its identity.")]
+Run this on the copy, while its daemon is stopped. The documents stay, but the copy forgets the other daemons. \
+The rights of bounded counters stay with the original. A directory that was only moved must keep its identity.")]
 pub(super) struct NewIdentityArgs {
     /// The copied data directory
     #[arg(long, value_name = "DIR")]
@@ -142,6 +142,11 @@ fn new_identity(dir: &Path) -> anyhow::Result<u8> {
     outln!("the store in {} now has the id {new:016x} instead of {old:016x}", dir.display())?;
     if sync_daemon::internal::forget_devices(dir).context("cannot remove the device key")? {
         outln!("its device key and its pairings are removed too, so pair it again")?;
+    }
+    if sync_daemon::internal::forget_peers(dir).context("cannot remove the list of members")? {
+        outln!(
+            "it has forgotten its members and its added peers, and joins nothing until it is given a peer"
+        )?;
     }
     Ok(SUCCESS)
 }

@@ -10,13 +10,10 @@ use sync_daemon::MemberStatus;
 use sync_daemon::internal::{ReloadReport, http};
 
 use super::client::Client;
-use super::inspect::describe_duration;
-use super::{SUCCESS, natural};
+use super::{SUCCESS, members};
 use crate::output::{self, errln, outln};
 
 const ROUTE: &str = "/v1/peers";
-pub(super) const RETIRE_HINT: &str =
-    "if a member is gone for good, run `sync-daemon peers retire NAME` on the daemon that misses it";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -29,7 +26,7 @@ pub(super) enum Command {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum PeersCommand {
-    /// List the dialed peers and the state of each link
+    /// List the dialed peers with the state of each link, and the members
     #[command(alias = "ls")]
     List(Options),
     /// Start to dial a peer. It is remembered across reloads and restarts
@@ -37,7 +34,7 @@ pub(super) enum PeersCommand {
     /// Stop dialing a peer, and close the link to it
     #[command(alias = "rm")]
     Remove(PeerArgs),
-    /// Forget a member that has dialed in and is gone for good
+    /// Forget a member that is gone for good. In a mesh, all members forget it
     Retire(RetireArgs),
 }
 
@@ -79,6 +76,8 @@ struct DialedPeer {
 #[derive(Deserialize)]
 struct List {
     peers: Vec<DialedPeer>,
+    #[serde(default)]
+    members: Vec<MemberStatus>,
 }
 
 #[derive(Deserialize)]
@@ -107,12 +106,21 @@ pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
 
 async fn list(options: &Options) -> anyhow::Result<()> {
     let answer = options.client.request(Method::GET, ROUTE, options.client.timeout()).await?;
-    let Some(List { peers }) = options.read(answer)? else { return Ok(()) };
-    if peers.is_empty() {
-        return Ok(outln!(
-            "this daemon dials no peers; `sync-daemon status` shows those that have dialed it"
-        )?);
+    let Some(List { peers, members }) = options.read(answer)? else { return Ok(()) };
+    if !peers.is_empty() {
+        show_dialed(peers)?;
+    } else if members.is_empty() {
+        outln!("this daemon dials no peers; `sync-daemon status` shows those that have dialed it")?;
+    } else {
+        outln!("this daemon dials no peers that were configured or added")?;
     }
+    if !members.is_empty() {
+        members::show_table(&members)?;
+    }
+    Ok(())
+}
+
+fn show_dialed(peers: Vec<DialedPeer>) -> anyhow::Result<()> {
     let rows = peers.into_iter().map(|peer| {
         let state = match peer.error {
             _ if peer.connected => "connected".to_owned(),
@@ -158,26 +166,6 @@ async fn retire(RetireArgs { member, options }: &RetireArgs) -> anyhow::Result<(
     let answer = options.client.request(Method::DELETE, &path, options.client.timeout()).await?;
     let Some(Retired { member }) = options.read(answer)? else { return Ok(()) };
     Ok(outln!("retired {}; it becomes a member again if it connects", member.name)?)
-}
-
-pub(super) fn show_missing(members: &[MemberStatus]) -> anyhow::Result<()> {
-    let mut missing = Vec::from_iter(members.iter().filter(|member| !member.connected));
-    missing.sort_by_cached_key(|member| natural::key(&member.name));
-    for member in &missing {
-        outln!("{}", describe_missing(member))?;
-    }
-    if !missing.is_empty() {
-        outln!("{RETIRE_HINT}")?;
-    }
-    Ok(())
-}
-
-pub(super) fn describe_missing(member: &MemberStatus) -> String {
-    if member.last_seen_ms == 0 {
-        return format!("{} is missing (it has offered {}, id {})", member.name, member.address, member.id);
-    }
-    let away = describe_duration(sync_daemon::wall_clock_ms().saturating_sub(member.last_seen_ms));
-    format!("{} is missing (last seen {away} ago, id {})", member.name, member.id)
 }
 
 async fn reload(options: &Options) -> anyhow::Result<()> {

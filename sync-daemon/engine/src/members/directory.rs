@@ -1,0 +1,463 @@
+//! [`Directory`]: what one daemon knows about the members. It does no I/O.
+//!
+//! A daemon writes into the table only what it knows first hand: its own row, its own links, and the rows of the neighbours
+//! that cannot speak for themselves. Whenever the table says otherwise, it writes them again. A member is connected if a path
+//! of links leads to it, so nobody has to report the death of a daemon whose neighbours have died with it.
+
+mod placement;
+mod report;
+#[cfg(test)]
+mod tests;
+
+use crdt::internal::sorted::{SortedMap, SortedSet};
+use crdt::sync::LinkId;
+
+use super::RetireError;
+use super::entry::{Daemon, Entries, Failure, Links, Member, Offered, PARTS};
+use super::offers::{self, Offer};
+use super::sightings::Sightings;
+use super::table::Table;
+use crate::status::MemberStatus;
+pub(crate) use report::Report;
+
+const IS_UNCHECKED: &str = "no other member has checked its access token yet";
+
+/// Who writes the row of a linked daemon.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Author {
+    /// It does so itself, as a trusted member of the mesh.
+    Itself,
+    /// This daemon does, because the other one is limited or outdated, or runs without a mesh.
+    ThisDaemon,
+    /// Nobody does. A configured peer or a paired device has an alarm of its own.
+    Nobody,
+}
+
+#[derive(Debug)]
+struct Contact {
+    daemon: Daemon,
+    author: Author,
+    /// Whether there has been no refresh since the link came up.
+    is_new: bool,
+}
+
+/// What a member that this daemon has dialed makes of its access token.
+#[derive(Clone, Debug)]
+pub(crate) struct Standing {
+    /// Whether that member takes this daemon's entries.
+    pub(crate) is_trusted: bool,
+    pub(crate) user: Option<String>,
+}
+
+/// A row as an earlier run has saved it.
+#[derive(Debug)]
+pub(super) struct Remembered {
+    pub(super) member: Member,
+    pub(super) last_seen_ms: u64,
+    pub(super) is_connected: bool,
+    pub(super) is_neighbour: bool,
+}
+
+/// After any change, call [`refresh`](Self::refresh) before reading.
+#[derive(Debug)]
+pub(crate) struct Directory {
+    own: Daemon,
+    /// The id of this daemon's row, once it has written one.
+    own_id: Option<String>,
+    /// Whether the table is replicated.
+    is_mesh: bool,
+    requires_tokens: bool,
+    /// What this daemon would offer, or why it has nothing to offer. It is `None` until the mesh has started.
+    offer: Option<Result<Offered, String>>,
+    standing: Option<Standing>,
+    table: Table,
+    contacts: SortedMap<LinkId, Contact>,
+    /// The replica ids of the daemons that are known from a shared store to be running.
+    siblings: Vec<String>,
+    /// The replica ids of the neighbours that have left on purpose since the last refresh.
+    parted: Vec<String>,
+    failures: Vec<Failure>,
+    /// The replica ids to which a path of links leads, including this daemon's own.
+    reached: SortedSet<String>,
+    sightings: Sightings,
+}
+
+impl Directory {
+    pub(super) fn new(own: Daemon, is_mesh: bool, requires_tokens: bool) -> Self {
+        Directory {
+            own,
+            own_id: None,
+            is_mesh,
+            requires_tokens,
+            offer: None,
+            standing: None,
+            table: Table::default(),
+            contacts: SortedMap::new(),
+            siblings: Vec::new(),
+            parted: Vec::new(),
+            failures: Vec::new(),
+            reached: SortedSet::new(),
+            sightings: Sightings::default(),
+        }
+    }
+
+    pub(crate) fn set_offer(&mut self, offer: Result<Offered, String>, token_id: Option<String>) {
+        self.offer = Some(offer);
+        self.own.token_id = token_id;
+    }
+
+    /// Call this before merging the answer that it has come with.
+    pub(crate) fn set_standing(&mut self, standing: Standing) {
+        // Nobody takes the row that a limited member has written for itself, and it would hide what the others have there.
+        if !standing.is_trusted
+            && let Some(id) = self.own_id.take()
+        {
+            self.table.remove(&id);
+        }
+        self.standing = Some(standing);
+    }
+
+    pub(crate) fn set_failures(&mut self, failures: Vec<Failure>) {
+        self.failures = failures;
+    }
+
+    pub(super) fn set_siblings(&mut self, replicas: Vec<String>) {
+        self.siblings = replicas;
+    }
+
+    /// Counts a link from now on. Merge the neighbour's entries first, or outdated ones would make dead members look alive.
+    pub(super) fn handle_link_up(&mut self, now: u64, link: LinkId, daemon: Daemon, author: Author) {
+        // Two daemons may dial each other, and the link that the other has dialed may have come first.
+        if author == Author::Nobody && !self.is_mesh && daemon.store != self.own.store {
+            let rows = Vec::from_iter(self.table.rows_of_store(&daemon.store).cloned());
+            for member in rows {
+                retire_row(&mut self.table, now, member);
+            }
+        }
+        self.contacts.insert(link, Contact { daemon, author, is_new: true });
+    }
+
+    /// `has_parted` says whether either side has ended the link on purpose.
+    pub(super) fn handle_link_down(&mut self, now: u64, link: LinkId, has_parted: bool) {
+        // However short the link was, its daemon must be missed.
+        if self.contacts.get(&link).is_some_and(|contact| contact.is_new) {
+            self.refresh(now);
+        }
+        let Some(contact) = self.contacts.remove(&link) else { return };
+        if has_parted {
+            self.parted.push(contact.daemon.replica);
+        } else if contact.author == Author::Nobody && !self.is_mesh {
+            // A configured peer that stops closes its other link a moment later, and must not become a member meanwhile.
+            self.contacts.retain(|_, other| other.daemon.replica != contact.daemon.replica);
+        }
+    }
+
+    /// Forgets all links, as this daemon is stopping.
+    pub(super) fn disconnect(&mut self, now: u64) {
+        self.refresh(now);
+        self.contacts.clear();
+    }
+
+    /// Takes entries from a trusted neighbour, or from a shared store.
+    pub(crate) fn merge(&mut self, now: u64, entries: Entries, source: Option<LinkId>) {
+        self.table.merge(entries.members, entries.links, source);
+        for (id, last_seen_ms) in entries.last_seen_ms {
+            self.sightings.hear(&id, last_seen_ms.min(now), false);
+        }
+    }
+
+    /// Takes the offers of a trusted member of 0.5.0, or of its file.
+    pub(crate) fn merge_offers(&mut self, offers: Vec<Offer>) {
+        for offer in offers {
+            offers::merge(&mut self.table, offer);
+        }
+    }
+
+    pub(super) fn remember(&mut self, saved: Remembered) {
+        self.sightings.hear(&saved.member.id, saved.last_seen_ms, saved.is_neighbour);
+        self.table.merge_member(saved.member, None);
+    }
+
+    /// Brings the table up to date with what this daemon knows, and finds out which members are connected.
+    pub(super) fn refresh(&mut self, now: u64) {
+        let linked = self.linked();
+        self.reached = self.reach(&linked);
+        self.write_own_row(now, &linked);
+        self.write_rows_of_neighbours(now, &linked);
+        self.retire_departed(now);
+        self.write_own_links(now, &linked);
+        for contact in self.contacts.values_mut() {
+            contact.is_new = false;
+        }
+
+        for member in self.table.members() {
+            let replica = &member.daemon.replica;
+            self.sightings.observe(now, &member.id, self.reached.contains(replica), linked.contains(replica));
+        }
+        self.sightings.retain(|id| self.table.member(id).is_some_and(|member| !member.is_retired));
+    }
+
+    fn linked(&self) -> SortedSet<String> {
+        let contacts = self.contacts.values().map(|contact| &contact.daemon.replica);
+        contacts.chain(&self.siblings).cloned().collect()
+    }
+
+    /// Follows the links from this daemon. What a daemon says about its links counts only if a path leads to it.
+    fn reach(&self, linked: &SortedSet<String>) -> SortedSet<String> {
+        let mut onward: SortedMap<&str, Vec<&String>> = SortedMap::new();
+        for links in self.table.current_links() {
+            onward.entry(&links.from).or_default().extend(&links.to);
+        }
+        let mut reached = SortedSet::from([self.own.replica.clone()]);
+        let mut next = Vec::from_iter(linked);
+        while let Some(replica) = next.pop() {
+            if reached.insert(replica.clone()) {
+                next.extend(onward.remove(replica.as_str()).unwrap_or_default());
+            }
+        }
+        reached
+    }
+
+    fn write_own_row(&mut self, now: u64, linked: &SortedSet<String>) {
+        if self.is_mesh && self.offer.is_none() || self.is_limited() {
+            return;
+        }
+        let id = placement::own_id(&self.table, &self.reached, &self.own, self.own_id.is_none());
+        let daemon = self.describe_self(self.table.member(&id));
+        // A member knows its user and the other members only once one of them has answered.
+        let may_join = self.standing.is_some();
+        self.write_row(now, &id, daemon, may_join, linked);
+        self.own_id = Some(id);
+    }
+
+    /// Until a member has checked this daemon's token, the verdict from before its start stands.
+    fn describe_self(&self, before: Option<&Member>) -> Daemon {
+        let mut daemon = self.own.clone();
+        let before = before.map(|member| &member.daemon);
+        let told_user = self.standing.as_ref().and_then(|standing| standing.user.clone());
+        daemon.user = told_user.or_else(|| before?.user.clone());
+
+        let was_offering = before.is_some_and(|it| it.offer.is_some() && it.address == daemon.address);
+        let is_checked = !self.requires_tokens || self.standing.is_some() || was_offering;
+        match self.offer.clone() {
+            None => {}
+            Some(Err(obstacle)) => daemon.obstacle = Some(obstacle),
+            Some(Ok(offer)) if is_checked => daemon.offer = Some(offer),
+            Some(Ok(_)) => daemon.obstacle = Some(IS_UNCHECKED.to_owned()),
+        }
+        // A daemon without a store is not listed, so its address serves only to dial it.
+        if !daemon.has_store() && daemon.offer.is_none() {
+            daemon.address.clear();
+        }
+        daemon
+    }
+
+    fn write_rows_of_neighbours(&mut self, now: u64, linked: &SortedSet<String>) {
+        let expected = self.contacts.values().filter(|contact| contact.author == Author::Nobody);
+        let expected = SortedSet::from_iter(expected.map(|contact| contact.daemon.store.as_str()));
+        let mut unwritten = Vec::new();
+        for contact @ Contact { daemon, author, .. } in self.contacts.values() {
+            let is_sibling = self.own.in_fleet && daemon.store == self.own.store;
+            let is_left_out = is_sibling || !self.is_mesh && expected.contains(daemon.store.as_str());
+            if *author == Author::ThisDaemon && !is_left_out && self.needs_row(contact) {
+                unwritten.push(daemon.clone());
+            }
+        }
+        for mut daemon in unwritten {
+            let Some(id) = placement::id_of_neighbour(&self.table, &self.reached, &daemon) else { continue };
+            // The offer of a member of 0.5.0 comes by another way, and outlasts its restart.
+            if let Some(Member { daemon: before, .. }) = self.table.member(&id)
+                && daemon.is_outdated()
+                && before.address == daemon.address
+            {
+                daemon.offer = before.offer.clone();
+            }
+            self.write_row(now, &id, daemon, true, linked);
+        }
+    }
+
+    /// Several daemons may be linked to one that they all describe. Once it has a row, they leave that alone.
+    fn needs_row(&self, contact: &Contact) -> bool {
+        let daemon = &contact.daemon;
+        let rows = self.table.rows_of_store(&daemon.store);
+        match Vec::from_iter(rows.filter(|it| !it.is_retired && it.daemon.replica == daemon.replica))[..] {
+            // A member whose token has been limited while it runs can no longer withdraw its own offer.
+            [row] => contact.is_new && row.daemon.describes_itself() && !daemon.is_outdated(),
+            _ => true,
+        }
+    }
+
+    fn write_row(&mut self, now: u64, id: &str, daemon: Daemon, may_join: bool, linked: &SortedSet<String>) {
+        let had_joined = self.table.rows_of_store(&daemon.store).any(|member| member.has_joined);
+        let mut obsolete = placement::duplicates(&self.table, &self.reached, id, &daemon);
+        if may_join && !had_joined {
+            obsolete.extend(placement::predecessors(
+                &self.table,
+                &self.reached,
+                linked,
+                &daemon,
+                self.is_mesh,
+            ));
+        }
+        for member in obsolete {
+            retire_row(&mut self.table, now, member);
+        }
+
+        let known = self.table.member(id);
+        let serial = known.map_or(0, |known| known.serial);
+        let has_joined = had_joined || may_join;
+        let member = Member { serial, daemon, id: id.to_owned(), has_joined, is_retired: false };
+        if known != Some(&member) {
+            self.table.write_member(now, member);
+        }
+    }
+
+    /// A site that has closed its last link on purpose has left, as after `peers remove`. A trusted member of a
+    /// mesh has only chosen other neighbours. If a limited one has done that, its new neighbour writes its row again.
+    fn retire_departed(&mut self, now: u64) {
+        let parted = std::mem::take(&mut self.parted);
+        let rows =
+            Vec::from_iter(self.table.members().filter(|it| parted.contains(&it.daemon.replica)).cloned());
+        for member in rows {
+            self.sightings.part(&member.id);
+            if !member.daemon.describes_itself() && !self.is_connected(&member) {
+                retire_row(&mut self.table, now, member);
+            }
+        }
+    }
+
+    fn write_own_links(&mut self, now: u64, linked: &SortedSet<String>) {
+        let Some(id) = &self.own_id else { return };
+        let from = &self.own.replica;
+        let mut parts = Links::divide(id, from, linked, &self.failures);
+        for part in 0..PARTS {
+            let empty = Links::empty(id, part, from);
+            let wanted = parts.remove(&part).unwrap_or_else(|| empty.clone());
+            let known = self.table.links_at(id, part).filter(|known| known.from == *from).unwrap_or(&empty);
+            if (&known.to, &known.failed) != (&wanted.to, &wanted.failed) {
+                self.table.write_links(now, wanted);
+            }
+        }
+    }
+
+    /// Whether the other members are known not to take this daemon's entries.
+    fn is_limited(&self) -> bool {
+        self.standing.as_ref().is_some_and(|standing| !standing.is_trusted)
+    }
+
+    fn is_connected(&self, member: &Member) -> bool {
+        self.reached.contains(&member.daemon.replica)
+    }
+
+    /// Retires the member with this name or id, which must not be connected.
+    pub(super) fn retire(&mut self, now: u64, name: &str) -> Result<MemberStatus, RetireError> {
+        let listed = report::members(self, now);
+        let named = Vec::from_iter(listed.iter().filter(|it| it.status.id == name || it.status.name == name));
+        let absent = Vec::from_iter(named.iter().filter(|it| !it.status.connected));
+        let member = match absent[..] {
+            [member] => member,
+            [] if named.is_empty() => return Err(RetireError::Unknown),
+            [] => return Err(RetireError::Connected),
+            _ => return Err(RetireError::Ambiguous),
+        };
+        // No other member would hear of it. Only a site that has dialed this daemon is its own business.
+        let is_own_site =
+            member.status.neighbour && !member.rows.iter().any(|row| row.daemon.describes_itself());
+        if self.is_limited() && !is_own_site {
+            return Err(RetireError::Limited);
+        }
+        let status = member.status.clone();
+        let rows = Vec::from_iter(member.rows.iter().copied().cloned());
+        for row in rows {
+            retire_row(&mut self.table, now, row);
+        }
+        Ok(status)
+    }
+
+    /// The members as the status shows them.
+    pub(super) fn report(&self, now: u64) -> Report {
+        report::of(self, now)
+    }
+
+    /// How often the table has changed.
+    pub(crate) fn cursor(&self) -> u64 {
+        self.table.cursor()
+    }
+
+    pub(crate) fn digest(&self) -> Vec<u32> {
+        self.table.digest()
+    }
+
+    /// The entries that a neighbour with this digest may lack.
+    pub(crate) fn differing(&self, digest: &[u32]) -> Entries {
+        self.with_sightings(self.table.differing(digest))
+    }
+
+    /// The entries that are news to a neighbour that has had all up to this cursor.
+    pub(crate) fn since(&self, cursor: u64, asker: LinkId) -> Entries {
+        self.with_sightings(self.table.since(cursor, asker))
+    }
+
+    /// The same for a neighbour of 0.5.0.
+    pub(crate) fn offers_since(&self, cursor: u64, asker: LinkId) -> Vec<Offer> {
+        offers::of(&self.table, &self.table.since(cursor, asker).members)
+    }
+
+    fn with_sightings(&self, mut entries: Entries) -> Entries {
+        for member in &entries.members {
+            let sighting = self.sightings.of(&member.id);
+            if !sighting.is_connected && sighting.since_ms > 0 {
+                entries.last_seen_ms.push((member.id.clone(), sighting.since_ms));
+            }
+        }
+        entries
+    }
+
+    /// The members that may be dialed, by their addresses, each with the serial of its row.
+    pub(crate) fn offering(&self) -> SortedMap<&str, (u64, &Daemon)> {
+        let mut members = Vec::from_iter(self.table.members().filter(|member| member.daemon.offer.is_some()));
+        // An address may have passed to another member. Of two entries for it, the later one stays in the map.
+        members.sort_by_key(|member| (self.is_connected(member), member.serial));
+        let mut offering = SortedMap::new();
+        for member in members {
+            offering.insert(member.daemon.address.as_str(), (member.serial, &member.daemon));
+        }
+        offering
+    }
+
+    /// Whether a path of links leads to the daemon with this replica id.
+    pub(crate) fn reaches(&self, replica: &str) -> bool {
+        self.reached.contains(replica)
+    }
+
+    /// Whether the table has more than a daemon on its own needs to remember.
+    pub(super) fn is_worth_saving(&self) -> bool {
+        let is_other = |member: &Member| member.daemon.store != self.own.store || !member.daemon.in_fleet;
+        let own_id = self.own_id.as_ref();
+        self.is_mesh || self.table.rows().any(|member| Some(&member.id) != own_id && is_other(member))
+    }
+
+    pub(super) fn remembered(&self) -> Vec<Remembered> {
+        let remembered = |member: &Member| {
+            let sighting = self.sightings.of(&member.id);
+            Remembered {
+                member: member.clone(),
+                last_seen_ms: if sighting.is_connected { 0 } else { sighting.since_ms },
+                is_connected: sighting.is_connected,
+                is_neighbour: sighting.is_neighbour,
+            }
+        };
+        self.table.rows().map(remembered).collect()
+    }
+
+    pub(super) fn links(&self) -> Vec<Links> {
+        self.table.links().cloned().collect()
+    }
+}
+
+/// The row stays, so that it outranks the copies that other daemons still have.
+fn retire_row(table: &mut Table, now: u64, member: Member) {
+    if !member.is_retired {
+        table.write_member(now, Member { is_retired: true, ..member });
+    }
+}
