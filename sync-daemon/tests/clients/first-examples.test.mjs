@@ -6,9 +6,11 @@ import { patternOf, promisedLines, Shell, skipWithout, withFreePorts } from './s
 import { until } from './support/wait.mjs'
 
 const PAGES = [
-  'daemons/pairing', 'daemons/peers', 'daemons/sites',
+  'daemons/mesh', 'daemons/pairing', 'daemons/peers', 'daemons/sites',
   'production/access', 'production/http', 'production/identity', 'production/quotas', 'production/retention', 'production/security',
 ]
+/** The later examples of these pages continue the first. */
+const CONTINUED = ['daemons/mesh']
 const DEFAULT_ADDRESSES = 'export SYNC_LISTEN=127.0.0.1:7420 SYNC_TO=127.0.0.1:7420'
 
 const countErrors = lines => lines.filter(line => /^error:|script\.sh: line|ERROR|panicked/.test(line)).length
@@ -17,7 +19,8 @@ describe('first examples', { concurrency: 3, skip: skipWithout(['bash', 'openssl
   for (const name of PAGES) {
     test(`${name}.md prints the output that it shows`, async t => {
       const page = readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), 'utf8')
-      const [, commands] = /^```sh\n(.*?)^```$/ms.exec(page)
+      const examples = page.match(/(?<=^```sh\n).*?(?=^```$)/gms)
+      const commands = CONTINUED.includes(name) ? examples.join('') : examples[0]
       // With `wait`, the script ends only if the example stops its daemons.
       const script = await withFreePorts(`${DEFAULT_ADDRESSES}\n${commands}wait`)
       const promised = promisedLines(script)

@@ -1,6 +1,7 @@
 // Real daemons, each with a temporary data directory and a port that the operating system chooses.
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,6 +18,8 @@ export const BINARY = process.env.SYNC_DAEMON ?? fileURLToPath(new URL('../../..
 export const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNC_')))
 const scratch = mkdtempSync(join(tmpdir(), 'sync-daemon-clients-'))
 const running = new Set()
+/** These lie above the ports of the manual's examples, and below those that the system picks. */
+const FIXED_PORTS = { first: 30_100, count: 2500 }
 
 process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL')
@@ -65,11 +68,30 @@ export class Daemon {
     return this.#dataDir
   }
 
+  /** The arguments of its last start. */
+  get args() {
+    return this.#args
+  }
+
   /** Starts the process, by default with the arguments of its last start. */
   async start(args = this.#args) {
     this.#args = args
+    if (!args.includes('--public-url')) return this.#run(0)
+    // The banner then names that URL instead of the port, so the port is chosen here. Another program may have it.
+    for (;;) {
+      const logStart = this.log.length
+      try {
+        return await this.#run(FIXED_PORTS.first + randomInt(FIXED_PORTS.count))
+      } catch (error) {
+        if (!/in use/.test(this.log.slice(logStart))) throw error
+      }
+    }
+  }
+
+  async #run(fixedPort) {
+    const args = this.#args
     const store = args.includes('--store') ? [] : ['--data-dir', this.#dataDir]
-    const child = spawn(this.binary, ['run', '--listen', '127.0.0.1:0', ...store, ...args], { env: this.env })
+    const child = spawn(this.binary, ['run', '--listen', `127.0.0.1:${fixedPort}`, ...store, ...args], { env: this.env })
     await once(child, 'spawn')
     this.#child = child
     running.add(child)
@@ -83,7 +105,7 @@ export class Daemon {
       if (!running.has(child)) throw new Error(`the daemon exited:\n${this.log}`)
       return /ready at ws:\/\/127\.0\.0\.1:(\d+)\s/.exec(this.log.slice(logStart))
     })
-    this.port = Number(port)
+    this.port = fixedPort || Number(port)
   }
 
   /** Sends the signal at once, and waits for the process to end. */
