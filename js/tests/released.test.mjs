@@ -152,3 +152,26 @@ for (const [platform, start] of Object.entries(platforms)) {
     assert.deepEqual(eves.problems(), [])
   })
 }
+
+for (const [platform, start] of Object.entries(platforms)) {
+  test(`a compact record opens offline with its trash in ${platform}, and then sends what was unsent`, async t => {
+    const sample = new URL(`fixtures/compact-records/${platform}/`, import.meta.url)
+    const { server: previousServer, cards } = readJson(sample, 'answers.json')
+    const device = await start(t, new URL('../app.mjs', sample))
+    const thawed = thaw(sample, newDirectory(t))
+    await device.restore(JSON.parse(readFileSync(join(thawed, 'stored.json'))))
+    const world = new World(t, await startFromBackup(t, sample, ...device.args))
+    const { wire } = await world.device('Ada')
+    const [deleted, moved, ...others] = Array.from({ length: cards }, (_, id) => ({ id, notes: `card ${id}` }))
+
+    wire.disconnect()
+    await device.call('open', { server: wire.url, previousServer, ...device.options })
+    defer(t, () => device.call('close'))
+    assert.deepEqual(await device.call('read'), { todo: others, done: [moved] })
+
+    await device.call('restoreAll')
+    wire.connect()
+    await device.call('sync')
+    assert.deepEqual(await world.backend.read('notes/board'), { todo: [deleted, ...others], done: [moved] })
+  })
+}
