@@ -139,7 +139,8 @@ test('a damaged record is set aside, and the edits after it return with the help
   writeFileSync(file, readFileSync(file, 'latin1').replace('synced', 'sinced'), 'latin1')
 
   const reopened = await openDoc(t, { directory, server: daemon.url })
-  assert.match((await hasError(reopened, 'storage-damaged')).message, /checksum/)
+  // Once the unsent edit is found to be missing too, that graver message replaces the one about the record.
+  assert.match((await hasError(reopened, 'storage-damaged')).message, /checksum|the local copy was damaged/)
   assert.equal(filesIn(directory, '.record').filter(path => path.includes('damaged')).length, 1)
   for (let index = 0; index < 3; index++) {
     reopened.put('padding', crypto.getRandomValues(new Uint8Array(60_000)))
