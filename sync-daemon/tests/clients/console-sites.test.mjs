@@ -59,6 +59,15 @@ test('shop-10 comes after shop-9', async t => {
   assert.deepEqual(await firstColumn(page, '#device-table'), ['shop-9', 'shop-10'])
 })
 
+test('the members are listed, and a missing one or a star is a problem', async t => {
+  const member = (name, state, release) => ({ id: name, name, replica: name, address: '', state, release, last_seen_ms: Date.now() - 600_000 })
+  const members = [member('shop-10', 'missing', '0.6.0'), member('shop-9', 'unknown', ''), member('hub', 'connected', '0.6.0')]
+  const page = await open(t, { network: { id: 'hub', daemons: [daemon('hub')], links: [], members, mesh_problems: ['only <hub> can be dialed'] } })
+  assert.deepEqual(await firstColumn(page, '#members'), ['hub', 'shop-9', 'shop-10'])
+  assert.deepEqual((await page.locator('#members tbody tr').last().locator('td').allTextContents()).slice(1, 4), ['missing', '10 min ago', '0.6.0'])
+  assert.deepEqual(await page.locator('#problems li').allTextContents(), ['shop-10 is missing.', 'The mesh may not heal: only <hub> can be dialed.'])
+})
+
 test('the charts of an idle site go on between its reports', () => {
   const rates = new Rates()
   const second = { uptime_ms: 30_000, bytes_out: 600 }

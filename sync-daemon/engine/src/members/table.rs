@@ -212,3 +212,46 @@ fn hash(bytes: &[u8]) -> u32 {
     let hash = ring::digest::digest(&ring::digest::SHA256, bytes);
     hash.as_ref().first_chunk().copied().map_or(0, u32::from_be_bytes)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::entry::Daemon;
+    use super::*;
+
+    fn row(number: usize) -> Member {
+        let id = format!("{number:016x}");
+        Member {
+            serial: 1,
+            daemon: Daemon { store: id.clone(), ..Daemon::default() },
+            id,
+            ..Member::default()
+        }
+    }
+
+    #[test]
+    fn a_full_table_drops_only_retired_rows() {
+        let mut table = Table::default();
+        table.merge((0..=MAX_MEMBERS).map(row).collect(), Vec::new(), None);
+        assert!(table.member(&row(MAX_MEMBERS).id).is_none());
+
+        table.write_member(2, Member { is_retired: true, ..row(7) });
+        table.merge_member(row(MAX_MEMBERS), None);
+        assert_eq!(table.members().count(), MAX_MEMBERS);
+        assert!(table.member(&row(7).id).is_none());
+    }
+
+    #[test]
+    fn invalid_entries_change_nothing() {
+        let mut table = Table::default();
+        table.merge_member(row(0), None);
+        let mut large = row(1);
+        large.daemon.name = "x".repeat(MAX_MEMBER_BYTES);
+        let members = vec![Member::default(), Member { id: "other".to_owned(), ..row(2) }, large];
+        let links = vec![Links::empty(&row(0).id, PARTS, "from"), Links::empty(&row(3).id, 0, "from")];
+        table.merge(members, links, None);
+        assert_eq!(table.cursor(), 1);
+        for buckets in [0, 1, MAX_BUCKETS + 1] {
+            assert_eq!(table.differing(&vec![0; buckets]).members, [row(0)]);
+        }
+    }
+}

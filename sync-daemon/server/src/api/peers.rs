@@ -49,8 +49,11 @@ async fn list(request: Request) -> Response {
         Ok(status) => status.all_members(),
         Err(error) => return response::unavailable(error),
     };
-    let peers = Vec::from_iter(listed(&request.services().peers));
-    json_response(StatusCode::OK, &json!({ "peers": peers, "members": members }))
+    let mut answer = json!({ "peers": Vec::from_iter(listed(&request.services().peers)) });
+    if !members.is_empty() {
+        answer["members"] = json!(members);
+    }
+    json_response(StatusCode::OK, &answer)
 }
 
 async fn add(mut request: Request) -> Response {
