@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { once } from 'node:events'
-import { cpSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
@@ -135,6 +135,18 @@ describe('the list of members', { concurrency: 3 }, () => {
     }
     await other.untilLists('hub', 'shop')
     await untilCheckSays(hub, 0, /CONVERGED: 3 daemons/)
+  })
+
+  test('has one entry for a seed that gets a new disk, although it dials nobody', async t => {
+    const hub = await Site.join(t, 'hub')
+    const shop = await Site.join(t, 'shop', hub, { flags: ['--only', 'notes/'] })
+    await shop.untilLists('hub')
+    const [{ id }] = (await shop.status()).members
+    await hub.daemon.stop('SIGKILL')
+    rmSync(hub.daemon.dataDir, { recursive: true })
+    await hub.daemon.start()
+    await shop.until('has dropped the old disk', async () => (await shop.status()).members.every(member => member.id !== id))
+    await shop.untilLists('hub')
   })
 
   for (const flags of [['--mesh'], []]) {

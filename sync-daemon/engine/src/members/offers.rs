@@ -77,7 +77,7 @@ fn row_for(table: &Table, offer: &Offer) -> Option<Member> {
         store => store.to_owned(),
     };
     // A member of a later release writes its row itself.
-    if table.rows_of_store(&store).any(|member| !member.is_retired && !member.daemon.is_outdated()) {
+    if table.members_of_store(&store).any(|member| !member.daemon.is_outdated()) {
         return None;
     }
     let known = table.member(&store);

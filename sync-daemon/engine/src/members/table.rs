@@ -65,6 +65,11 @@ impl Table {
         onward.take_while(move |member| member.id.starts_with(store))
     }
 
+    /// Those of them that are not retired.
+    pub(super) fn members_of_store<'a>(&'a self, store: &'a str) -> impl Iterator<Item = &'a Member> {
+        self.rows_of_store(store).filter(|member| !member.is_retired)
+    }
+
     pub(super) fn links(&self) -> impl Iterator<Item = &Links> {
         self.links.values().map(|slot| &slot.entry)
     }
@@ -85,6 +90,13 @@ impl Table {
     pub(super) fn write_member(&mut self, now: u64, member: Member) {
         let serial = next_serial(now, self.member(&member.id).map(|known| known.serial));
         self.merge_member(Member { serial, ..member }, None);
+    }
+
+    /// The row stays, so that it outranks the copies that other daemons still have.
+    pub(super) fn retire(&mut self, now: u64, member: Member) {
+        if !member.is_retired {
+            self.write_member(now, Member { is_retired: true, ..member });
+        }
     }
 
     pub(super) fn write_links(&mut self, now: u64, links: Links) {
@@ -234,7 +246,7 @@ mod tests {
         table.merge((0..=MAX_MEMBERS).map(row).collect(), Vec::new(), None);
         assert!(table.member(&row(MAX_MEMBERS).id).is_none());
 
-        table.write_member(2, Member { is_retired: true, ..row(7) });
+        table.retire(2, row(7));
         table.merge_member(row(MAX_MEMBERS), None);
         assert_eq!(table.members().count(), MAX_MEMBERS);
         assert!(table.member(&row(7).id).is_none());

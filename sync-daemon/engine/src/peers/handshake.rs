@@ -118,9 +118,8 @@ impl Handshake {
             Some(verifier) => self.exchange_tokens(verifier, target, headers).await?,
         };
         // A copy with a new identity may run at the address of its original, and must not be drawn into the mesh.
-        if member.has_store()
-            && Greeting::read(&upgraded.1).store().is_some_and(|store| store != member.store)
-        {
+        let store = Greeting::read(&upgraded.1).store();
+        if member.has_store() && store.is_some_and(|store| store != member.store) {
             return Err(refused(IS_ANOTHER));
         }
         Ok((upgraded, granted))
@@ -135,11 +134,9 @@ impl Handshake {
         member: &Daemon,
     ) -> Result<Granted, Failure> {
         let challenge = format!("{:016x}{:016x}", platform::new_number(), platform::new_number());
-        headers.extend(
-            HeaderValue::try_from(&challenge)
-                .ok()
-                .map(|value| (http::HeaderName::from_static(CHALLENGE), value)),
-        );
+        if let Ok(value) = HeaderValue::try_from(&challenge) {
+            headers.insert(CHALLENGE, value);
+        }
         let answer = self.probe(target.clone(), headers).await?;
         let shown = shown_in(&answer).ok_or_else(|| refused(SHOWS_NO_TOKEN))?;
         let token = identity::complete(verifier, shown, &member.address, &challenge);
