@@ -42,6 +42,8 @@ use saved::{HEARTBEAT_EVERY, Saved, Scope};
 
 /// The pause after a save, in which a burst of changes accumulates.
 const SAVE_PAUSE: Duration = Duration::from_millis(200);
+/// How often a daemon of a fleet reads what the others have saved.
+const LOAD_EVERY: Duration = Duration::from_secs(10);
 /// How long a daemon that is stopping waits for its database.
 const CLOSE_WITHIN: Duration = Duration::from_secs(1);
 
@@ -75,7 +77,6 @@ pub(crate) struct Setup<'a> {
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) is_mesh: bool,
     pub(crate) cluster: Option<&'a str>,
-    pub(crate) requires_tokens: bool,
 }
 
 /// The remembered daemons. Clones share their state.
@@ -107,7 +108,7 @@ pub(crate) struct Attendance {
 
 impl Members {
     pub(crate) fn new(setup: Setup<'_>) -> Self {
-        let Setup { config, store, data_dir, is_mesh, cluster, requires_tokens } = setup;
+        let Setup { config, store, data_dir, is_mesh, cluster } = setup;
         let own = Daemon {
             release: RELEASE.to_owned(),
             in_fleet: store.shared().is_some(),
@@ -115,7 +116,7 @@ impl Members {
         };
         let scope = Scope { is_mesh, cluster: cluster.map(str::to_owned) };
         let saved = Saved::new(store, data_dir, scope, &own.replica);
-        let directory = Directory::new(own, is_mesh, requires_tokens);
+        let directory = Directory::new(own, is_mesh);
         Members(Arc::new(Inner {
             store: store.clone(),
             is_mesh,
@@ -217,19 +218,27 @@ impl Members {
 
     async fn keep_saved(self) {
         let mut changes = self.changes();
+        let is_shared = self.0.store.shared().is_some();
         let mut next_beat = Instant::now() + HEARTBEAT_EVERY;
+        let mut next_look = Instant::now() + LOAD_EVERY;
         loop {
             report(self.save().await);
             sleep(SAVE_PAUSE).await;
             // `self` holds the sender, so the channel cannot close.
-            let _ = timeout_at(next_beat, changes.changed()).await;
-            if Instant::now() < next_beat {
-                continue;
+            let _ = timeout_at(next_look, changes.changed()).await;
+            let now = Instant::now();
+            if now >= next_beat {
+                next_beat = now + HEARTBEAT_EVERY;
+                report(self.0.saved.lock().await.beat(wall_clock_ms()).await);
+                self.change(|_| {}); // links may have become old enough to be written
             }
-            next_beat = Instant::now() + HEARTBEAT_EVERY;
-            report(self.0.saved.lock().await.beat(wall_clock_ms()).await);
-            if self.0.store.shared().is_some() {
-                report(self.load().await);
+            if now >= next_look {
+                next_look = next_beat;
+                // A daemon of the fleet that has stopped counts as running until the next load.
+                if is_shared {
+                    next_look = next_look.min(now + LOAD_EVERY);
+                    report(self.load().await);
+                }
             }
         }
     }

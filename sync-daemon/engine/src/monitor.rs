@@ -92,7 +92,10 @@ impl Monitor {
         let mut status = lanes.next().ok_or(PeerError::Stopped)?;
         lanes.for_each(|lane| status.add(lane, list));
         status.peers = self.peers.statuses();
-        let Report { in_mesh, members, mesh, mesh_problems } = self.members.report();
+        let Report { in_mesh, members, mesh, mut mesh_problems } = self.members.report();
+        if let Some(mesh) = self.peers.mesh() {
+            mesh_problems.extend(mesh.revoked_members());
+        }
         status = Status { in_mesh, members, mesh, mesh_problems, ..status };
         status.devices = self.peers.device_statuses();
         status.read_only = self.documents.is_read_only();

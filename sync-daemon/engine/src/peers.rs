@@ -246,7 +246,7 @@ impl Peers {
     }
 
     /// The mesh that this daemon is a member of.
-    fn mesh(&self) -> Option<Arc<mesh::Driver>> {
+    pub(crate) fn mesh(&self) -> Option<Arc<mesh::Driver>> {
         self.0.mesh.get()?.upgrade()
     }
 
@@ -363,6 +363,9 @@ impl Peers {
         self.dialer().replace(&dialer);
         if has_new_token {
             self.0.dialed.renew_links();
+            if let Some(mesh) = self.mesh() {
+                mesh.renew_links();
+            }
         }
         self.dial_only(members).await;
         drop(turn);

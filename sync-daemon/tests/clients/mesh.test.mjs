@@ -137,9 +137,9 @@ describe('the list of members', { concurrency: 3 }, () => {
     await untilCheckSays(hub, 0, /CONVERGED: 3 daemons/)
   })
 
-  test('has one entry for a seed that gets a new disk, although it dials nobody', async t => {
+  for (const [kind, grant] of [['full', { write: ['*'] }], ['limited', { write: ['notes/*'] }]]) test(`has one entry for a seed that dials nobody and gets a new disk, with ${kind} sites`, async t => {
     const hub = await Site.join(t, 'hub')
-    const shop = await Site.join(t, 'shop', hub, { flags: ['--only', 'notes/'] })
+    const shop = await Site.join(t, 'shop', hub, { grant, flags: ['--only', 'notes/'] })
     await shop.untilLists('hub')
     const [{ id }] = (await shop.status()).members
     await hub.daemon.stop('SIGKILL')
@@ -164,7 +164,7 @@ describe('the list of members', { concurrency: 3 }, () => {
 
       await copy.daemon.stop('SIGKILL')
       await untilCheckSays(hub, 3, /copy is missing/)
-      await shop.daemon.restart('SIGKILL')
+      await shop.daemon.restart('SIGTERM')
       await hub.untilLists('shop', 'copy!')
       await hub.succeed('peers', 'retire', 'copy')
       await untilCheckSays(hub, 0, /CONVERGED: 2 daemons/)
@@ -258,7 +258,7 @@ describe('a mesh', { concurrency: 3 }, () => {
   test('says that it is a star if only its seed has an address', async t => {
     const hub = await Site.join(t, 'hub')
     for (const name of ['a', 'b']) await Site.join(t, name, hub, { grant: LIMITED })
-    await untilCheckSays(hub, 0, /no member can be dialed.*offers no address, because its access token is limited/)
+    await untilCheckSays(hub, 0, /only hub can be dialed.*offers no address, because its access token is limited/)
   })
 
   test('frees documents at a site whose neighbours do not carry them', async t => {
@@ -324,6 +324,24 @@ describe('the token of a member', { concurrency: 3 }, () => {
     await shop.untilHas('notes/a')
     await sleep(REDIALS_MS)
     assert.equal(await shop.find('private/a'), 404)
+  })
+
+  test('is shown anew on each learned link after a reload', async t => {
+    const [hub, a, b] = await startMesh(t, 'a', 'b')
+    await b.until('is linked', () => b.linkTo(a))
+    const token = b.setToken({ write: ['*'], jti: 'second' })
+    await b.succeed('reload')
+    await hub.succeed('revoke', '--token', token)
+    await b.until('has no link left', async () => (await b.status()).links.length === 0)
+    await a.untilLists('hub', 'b!')
+  })
+
+  test('is reported if it is revoked at a seed, which keeps syncing', async t => {
+    const hub = await Site.join(t, 'hub')
+    const shop = await Site.join(t, 'shop', hub, { flags: ['--only', 'notes/'] })
+    await shop.untilLists('hub')
+    await hub.succeed('revoke', '--user', 'hub')
+    await shop.until('warns', async () => /hub is revoked, but keeps syncing/.test((await shop.status()).mesh_problems.join()))
   })
 
   test('is shown whole if a provider has signed it, but not to a limited site', async t => {

@@ -280,7 +280,6 @@ impl Launch {
                 data_dir: settings.data_dir.clone(),
                 is_mesh: settings.mesh,
                 cluster: greeting.cluster(),
-                requires_tokens,
             });
             let streams = Streams::new(greeting.clone(), lanes.downgrade(), sockets.clone());
             let connector = Connector {

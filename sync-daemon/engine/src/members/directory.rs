@@ -35,6 +35,7 @@ pub(crate) enum Author {
 struct Contact {
     daemon: Daemon,
     author: Author,
+    since_ms: u64,
     /// Whether there has been no refresh since the link came up.
     is_new: bool,
 }
@@ -64,7 +65,6 @@ pub(crate) struct Directory {
     own_id: Option<String>,
     /// Whether the table is replicated.
     is_mesh: bool,
-    requires_tokens: bool,
     /// What this daemon would offer, or why it has nothing to offer. It is `None` until the mesh has started.
     offer: Option<Result<Offered, String>>,
     standing: Option<Standing>,
@@ -81,12 +81,11 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    pub(super) fn new(own: Daemon, is_mesh: bool, requires_tokens: bool) -> Self {
+    pub(super) fn new(own: Daemon, is_mesh: bool) -> Self {
         Directory {
             own,
             own_id: None,
             is_mesh,
-            requires_tokens,
             offer: None,
             standing: None,
             table: Table::default(),
@@ -102,6 +101,11 @@ impl Directory {
     pub(crate) fn set_offer(&mut self, offer: Result<Offered, String>, token_id: Option<String>) {
         self.offer = Some(offer);
         self.own.token_id = token_id;
+    }
+
+    /// The user that this daemon's token names. A seed may dial nobody who would tell it.
+    pub(crate) fn set_user(&mut self, user: Option<String>) {
+        self.own.user = user;
     }
 
     /// Call this before merging the answer that it has come with.
@@ -132,7 +136,7 @@ impl Directory {
                 self.table.retire(now, member);
             }
         }
-        self.contacts.insert(link, Contact { daemon, author, is_new: true });
+        self.contacts.insert(link, Contact { daemon, author, since_ms: now, is_new: true });
     }
 
     /// `has_parted` says whether either side has ended the link on purpose.
@@ -161,6 +165,24 @@ impl Directory {
         self.table.merge(entries.members, entries.links, source);
         for (id, last_seen_ms) in entries.last_seen_ms {
             self.sightings.hear(&id, last_seen_ms.min(now), false);
+        }
+    }
+
+    /// The rows that a neighbour lacks, given both digests and the entries that it has answered with.
+    pub(crate) fn lacked_by(&self, ours: &[u32], theirs: &[u32], answered: &Entries) -> Vec<String> {
+        self.table.lacked_by(ours, theirs, &answered.members)
+    }
+
+    /// Nobody takes the entries of a limited member. A missing member that its neighbours do not know could therefore
+    /// never be retired or replaced, and is dropped. The sites that have dialed this daemon are its own business.
+    pub(crate) fn drop_unknown(&mut self, now: u64, ids: &[String]) {
+        self.refresh(now);
+        for id in ids {
+            let is_own_site =
+                |row: &Member| self.sightings.of(id).is_neighbour && !row.daemon.describes_itself();
+            if self.table.member(id).is_some_and(|row| !self.is_connected(row) && !is_own_site(row)) {
+                self.table.remove(id);
+            }
         }
     }
 
@@ -258,6 +280,11 @@ impl Directory {
         self.table.digest()
     }
 
+    /// A digest that can be compared with that of a neighbour.
+    pub(crate) fn digest_like(&self, theirs: &[u32]) -> Vec<u32> {
+        self.table.digest_of(theirs.len())
+    }
+
     /// The entries that a neighbour with this digest may lack.
     pub(crate) fn differing(&self, digest: &[u32]) -> Entries {
         self.with_sightings(self.table.differing(digest))
@@ -293,6 +320,11 @@ impl Directory {
             offering.insert(member.daemon.address.as_str(), (member.serial, &member.daemon));
         }
         offering
+    }
+
+    /// The members to which a path of links leads, including this daemon.
+    pub(crate) fn connected(&self) -> impl Iterator<Item = &Daemon> {
+        self.table.members().filter(|member| self.is_connected(member)).map(|member| &member.daemon)
     }
 
     /// Whether a path of links leads to the daemon with this replica id.

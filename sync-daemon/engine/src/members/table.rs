@@ -1,6 +1,6 @@
 //! [`Table`]: the members and their links, as a last-writer-wins map. Two tables that have exchanged their entries are equal.
 
-use crdt::internal::sorted::SortedMap;
+use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::LinkId;
 use serde::Serialize;
 
@@ -175,10 +175,12 @@ impl Table {
     /// Hashes of the entries, by which a new neighbour finds those that differ.
     pub(super) fn digest(&self) -> Vec<u32> {
         let entries = self.members.len() + self.links.len();
-        self.digest_of((entries / ENTRIES_PER_BUCKET).clamp(1, MAX_BUCKETS))
+        self.digest_of(entries / ENTRIES_PER_BUCKET)
     }
 
-    fn digest_of(&self, buckets: usize) -> Vec<u32> {
+    /// The same with a given length, which is kept within the limits.
+    pub(super) fn digest_of(&self, buckets: usize) -> Vec<u32> {
+        let buckets = buckets.clamp(1, MAX_BUCKETS);
         let mut digest = vec![0; buckets];
         let of_members = self.members.values().map(|slot| slot.stamp);
         for stamp in of_members.chain(self.links.values().map(|slot| slot.stamp)) {
@@ -197,6 +199,19 @@ impl Table {
             let bucket = stamp.key_hash as usize % digest.len();
             own[bucket] != digest[bucket]
         })
+    }
+
+    /// The ids of the rows that another table lacks. It has answered the digest `ours` with its own and with these rows.
+    pub(super) fn lacked_by(&self, ours: &[u32], theirs: &[u32], answered: &[Member]) -> Vec<String> {
+        if ours.is_empty() || ours.len() != theirs.len() {
+            return Vec::new();
+        }
+        let answered = SortedSet::from_iter(answered.iter().map(|member| &member.id));
+        let is_lacked = |(id, slot): &(&String, &Slot<Member>)| {
+            let bucket = slot.stamp.key_hash as usize % ours.len();
+            ours[bucket] != theirs[bucket] && !answered.contains(id)
+        };
+        self.members.iter().filter(is_lacked).map(|(id, _)| id.clone()).collect()
     }
 
     /// The entries that have arrived since the table had this cursor, except from the link that asks for them.

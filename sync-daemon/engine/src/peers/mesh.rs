@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdt::internal::sorted::SortedMap;
+use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::internal::mesh::{Action, Mesh, Offer};
-use crdt::sync::{Config, Millis};
+use crdt::sync::{Config, LinkId, Millis};
 use sync_daemon_store::internal::{platform, reserved};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -28,6 +28,7 @@ use addresses::Rules;
 pub use search::Search;
 
 const NOT_NEEDED: &str = "this peer is no longer dialed";
+const HAS_NEW_TOKEN: &str = "this daemon has a new access token";
 /// How many failed dials a member tells the others. Each member has two that should dial it, so a few cover them all.
 const MAX_FAILURES: usize = 4;
 /// How many characters of a failure's cause are kept.
@@ -45,6 +46,8 @@ pub(crate) struct Driver {
     reloads: AtomicU64,
     /// The connection to each learned address.
     wires: Mutex<SortedMap<String, Arc<Wire>>>,
+    /// The links to a learned address, whichever side has dialed it. This daemon has shown its token on them.
+    learned_links: Mutex<SortedSet<LinkId>>,
     /// The addresses whose last dial has failed, with the earliest failure first.
     failures: Mutex<Vec<Failure>>,
     /// What the table has last been told. Each poll would otherwise cause the next.
@@ -73,6 +76,7 @@ pub(crate) fn spawn(peers: &Peers, members: &Members, config: &Config, tasks: &T
     }
     // This puts the daemon's own row into the table before anybody can ask for it.
     driver.poll();
+    tasks.spawn(Arc::clone(&driver).find_own_user());
 
     let neighbours = peers.0.lanes.neighbours();
     let answering = Arc::clone(&driver);
@@ -119,6 +123,7 @@ impl Driver {
             changed: Notify::new(),
             reloads: AtomicU64::new(0),
             wires: Mutex::default(),
+            learned_links: Mutex::default(),
             failures: Mutex::default(),
             told: Mutex::default(),
             search_turn: Arc::default(),
@@ -135,6 +140,45 @@ impl Driver {
     pub(crate) fn renew_offer(&self) {
         self.reloads.fetch_add(1, Ordering::Relaxed);
         self.changed.notify_one();
+    }
+
+    /// Ends the links that rest on this daemon's previous token. Whichever side has dialed them does so again.
+    pub(crate) fn renew_links(self: &Arc<Self>) {
+        let links = std::mem::take(&mut *lock(&self.learned_links));
+        for neighbour in self.peers.0.lanes.neighbours().all() {
+            if links.contains(&neighbour.link()) {
+                neighbour.disconnect(HAS_NEW_TOKEN);
+            }
+        }
+        tokio::spawn(Arc::clone(self).find_own_user());
+    }
+
+    fn note_learned_link(&self, neighbour: &Neighbour) {
+        let current = SortedSet::from_iter(self.peers.0.lanes.neighbours().all().iter().map(Neighbour::link));
+        let mut links = lock(&self.learned_links);
+        links.retain(|link| current.contains(link));
+        links.insert(neighbour.link());
+    }
+
+    async fn find_own_user(self: Arc<Self>) {
+        let verifier = self.connector().handshake.verifier.clone().filter(|_| self.requires_tokens());
+        let Some((verifier, token)) = verifier.zip(self.peers.dialer().token()) else { return };
+        // If the token is refused, the other members report that when they dial.
+        if let Ok(granted) = verifier.check(&token.to_string()).await {
+            self.members.change(|directory| directory.set_user(granted.subject().map(ToString::to_string)));
+        }
+    }
+
+    /// A warning for each member that is revoked but still connected, as a configured peer can be.
+    pub(crate) fn revoked_members(&self) -> Vec<String> {
+        let Some(verifier) = &self.connector().handshake.verifier else { return Vec::new() };
+        let is_revoked = |daemon: &&Daemon| {
+            verifier.trust_until_revoked(daemon.user.as_deref(), daemon.token_id.as_deref()).is_withdrawn()
+        };
+        let warning = |daemon: &Daemon| {
+            format!("{} is revoked, but keeps syncing with each daemon that has it as a --peer", daemon.name)
+        };
+        self.members.read(|directory| directory.connected().filter(is_revoked).map(warning).collect())
     }
 
     fn mesh(&self) -> MutexGuard<'_, Mesh> {

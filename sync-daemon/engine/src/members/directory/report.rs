@@ -107,9 +107,15 @@ fn problems(directory: &Directory) -> Vec<String> {
     // A member that is missing has an alarm of its own, so only failures between connected members count.
     let mut failures = SortedMap::new();
     for links in directory.table.current_links() {
-        let Some(dialer) = names.get(&links.from) else { continue };
+        let Some(&dialer) = names.get(&links.from) else { continue };
         for failure in &links.failed {
             failures.entry(&failure.address).or_insert((dialer, &failure.cause));
+        }
+    }
+    // A limited member has no entry for its links, so only it knows its failures.
+    if directory.is_limited() {
+        for failure in &directory.failures {
+            failures.entry(&failure.address).or_insert((&directory.own.name, &failure.cause));
         }
     }
 

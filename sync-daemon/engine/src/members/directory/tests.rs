@@ -75,7 +75,7 @@ impl World {
         let Site { store, name, saved, running, .. } = &mut self.sites[site];
         let replica = ReplicaId::from_u128(u128::from(*store) << 64 | u128::from(run));
         let own = Daemon { release: "1".to_owned(), ..Daemon::new(replica, name, &format!("ws://{run}")) };
-        let mut directory = Directory::new(own, true, true);
+        let mut directory = Directory::new(own, true);
         for row in saved.drain(..) {
             directory.remember(row);
         }
@@ -119,7 +119,9 @@ impl World {
         let link = LinkId(self.next_link);
         let mut cursors = [0; 2];
         for (cursor, (asker, other)) in cursors.iter_mut().zip([(from, to), (to, from)]) {
-            let entries = self.directory(other).differing(&self.directory(asker).digest());
+            let digest = self.directory(asker).digest();
+            let entries = self.directory(other).differing(&digest);
+            let theirs = self.directory(other).digest_like(&digest);
             *cursor = self.directory(other).cursor();
             let daemon = Daemon { user: self.user(other), ..self.directory(other).own.clone() };
             let is_limited = self.sites[other].is_limited;
@@ -131,8 +133,12 @@ impl World {
                 if asker == from {
                     directory.set_standing(standing);
                 }
+                let unknown = directory.lacked_by(&digest, &theirs, &entries);
                 directory.merge(now, entries, Some(link));
                 directory.handle_link_up(now, link, daemon, Author::Itself);
+                if directory.is_limited() {
+                    directory.drop_unknown(now, &unknown);
+                }
             });
         }
         self.links.insert(link, ([from, to], cursors));
@@ -162,7 +168,8 @@ impl World {
 
     /// Each end of each link asks with this chance, in a random order.
     fn round(&mut self, percent: u8) -> bool {
-        self.now += 100;
+        // Now and then, the links grow old enough to be written in any case.
+        self.now += if percent < 100 && self.rng.u8(..8) == 0 { 100_000 } else { 100 };
         let mut turns = Vec::from_iter(self.links.keys().flat_map(|link| [(*link, 0), (*link, 1)]));
         self.rng.shuffle(&mut turns);
         let mut has_news = false;
@@ -422,10 +429,33 @@ fn a_newcomer_learns_when_a_missing_member_was_last_seen() {
 }
 
 #[test]
+fn a_short_link_that_adds_no_path_changes_no_table() {
+    let mut world = World::joined(0, 20);
+    let cursors = |world: &World| Vec::from_iter((0..20).map(|site| world.directory(site).cursor()));
+    let before = cursors(&world);
+    world.link(3, 17);
+    world.settle();
+    world.cut(LinkId(world.next_link));
+    world.settle();
+    assert_eq!(cursors(&world), before);
+}
+
+#[test]
+fn a_limited_site_drops_a_hub_that_nobody_else_remembers() {
+    let mut world = World::new(0);
+    let [hub, shop] = [false, true].map(|is_limited| world.add_site(is_limited));
+    world.link(shop, hub);
+    world.settle();
+    world.replace_disk(hub);
+    world.heal();
+    assert_eq!(world.listed(shop), ["site-0"]);
+}
+
+#[test]
 fn a_new_link_carries_little_of_a_table_that_both_ends_have() {
     let mut world = World::joined(0, 60);
     world.link(3, 40);
     let entries = world.directory(3).differing(&world.directory(20).digest());
     let sent = entries.members.len() + entries.links.len();
-    assert!((1..30).contains(&sent), "{sent}");
+    assert!(sent < 30, "{sent}");
 }

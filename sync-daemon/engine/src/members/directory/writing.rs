@@ -7,7 +7,8 @@ use super::placement::Placement;
 use super::{Author, Contact, Directory};
 use crate::members::entry::{Daemon, Links, Member, PARTS};
 
-const IS_UNCHECKED: &str = "no other member has checked its access token yet";
+/// A link that adds no path is written only at this age. Most end sooner, as they stand in for a member that is away.
+const SETTLES_IN_MS: u64 = 60_000;
 
 impl Directory {
     /// `linked` has the replica ids of this daemon's neighbours.
@@ -44,20 +45,15 @@ impl Directory {
         }
     }
 
-    /// Until a member has checked this daemon's token, the verdict from before its start stands.
+    /// Until this daemon's token has been checked, the user from before its start stands.
     fn describe_self(&self, before: Option<&Member>) -> Daemon {
         let mut daemon = self.own.clone();
-        let before = before.map(|member| &member.daemon);
         let told_user = self.standing.as_ref().and_then(|standing| standing.user.clone());
-        daemon.user = told_user.or_else(|| before?.user.clone());
-
-        let was_offering = before.is_some_and(|it| it.offer.is_some() && it.address == daemon.address);
-        let is_checked = !self.requires_tokens || self.standing.is_some() || was_offering;
+        daemon.user = told_user.or(daemon.user).or_else(|| before?.daemon.user.clone());
         match self.offer.clone() {
             None => {}
             Some(Err(obstacle)) => daemon.obstacle = Some(obstacle),
-            Some(Ok(offer)) if is_checked => daemon.offer = Some(offer),
-            Some(Ok(_)) => daemon.obstacle = Some(IS_UNCHECKED.to_owned()),
+            Some(Ok(offer)) => daemon.offer = Some(offer),
         }
         // A daemon without a store is not listed, so its address serves only to dial it.
         if !daemon.has_store() && daemon.offer.is_none() {
@@ -139,10 +135,28 @@ impl Directory {
         }
     }
 
+    /// Each entry goes to every member, so a new link is left out as long as the table has another path to its end.
+    fn worth_telling(&self, now: u64, linked: &SortedSet<String>) -> SortedSet<String> {
+        let mut told = linked.clone();
+        let own_links = self.table.current_links().filter(|links| links.from == self.own.replica);
+        let written = SortedSet::from_iter(own_links.flat_map(|links| &links.to));
+        for Contact { daemon, since_ms, .. } in self.contacts.values() {
+            let is_young = self.is_mesh && now.saturating_sub(*since_ms) < SETTLES_IN_MS;
+            if is_young && !written.contains(&daemon.replica) {
+                told.remove(&daemon.replica);
+            }
+        }
+        if told.len() < linked.len() {
+            let reached = self.reach(&told);
+            told.extend(linked.difference(&reached).cloned());
+        }
+        told
+    }
+
     fn write_own_links(&mut self, now: u64, linked: &SortedSet<String>) {
         let Some(id) = &self.own_id else { return };
         let from = &self.own.replica;
-        let mut parts = Links::divide(id, from, linked, &self.failures);
+        let mut parts = Links::divide(id, from, &self.worth_telling(now, linked), &self.failures);
         for part in 0..PARTS {
             let empty = Links::empty(id, part, from);
             let wanted = parts.remove(&part).unwrap_or_else(|| empty.clone());

@@ -14,13 +14,13 @@ use crate::neighbours::{AskError, Neighbour, Topic};
 
 pub(super) const MEMBERS: Topic<Question, Answer> = Topic::new("members");
 /// The pause between two questions, so that changes that come together share an answer.
-pub(super) const GATHER: Duration = Duration::from_millis(100);
+pub(super) const GATHER: Duration = Duration::from_millis(250);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Question {
     /// The first question on a link, which is answered at once.
-    First { cluster: Option<String>, requires_tokens: bool, digest: Vec<u32> },
+    First { cluster: Option<String>, requires_tokens: bool, digest: Vec<u32>, is_learned: bool },
     /// This waits for news since the cursor of the previous answer.
     Next { cluster: Option<String>, after: u64 },
 }
@@ -40,6 +40,9 @@ struct Welcome {
     /// Whether the asker's entries are taken, and the user that its token names.
     is_trusted: bool,
     user: Option<String>,
+    /// Only for an asker whose entries are not taken, so that it can find those that nobody else has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    digest: Vec<u32>,
 }
 
 pub(super) async fn answer(
@@ -50,13 +53,22 @@ pub(super) async fn answer(
     let (Question::First { cluster, .. } | Question::Next { cluster, .. }) = &question;
     check_asker(&driver, &from, cluster.as_deref())?;
     match question {
-        Question::First { requires_tokens, digest, .. } => {
-            let welcome = Welcome {
+        Question::First { requires_tokens, digest, is_learned, .. } => {
+            if is_learned {
+                driver.note_learned_link(&from);
+            }
+            let mut welcome = Welcome {
                 requires_tokens: driver.requires_tokens(),
                 is_trusted: is_trusted(&driver, &from) && (requires_tokens || !driver.requires_tokens()),
                 user: from.granted().subject().map(ToString::to_string),
+                digest: Vec::new(),
             };
-            let (entries, cursor) = driver.members.read(|it| (it.differing(&digest), it.cursor()));
+            let (entries, cursor) = driver.members.read(|directory| {
+                if !welcome.is_trusted {
+                    welcome.digest = directory.digest_like(&digest);
+                }
+                (directory.differing(&digest), directory.cursor())
+            });
             Ok(Answer { entries, cursor, welcome: Some(welcome) })
         }
         Question::Next { after, .. } => {
@@ -136,8 +148,12 @@ async fn learn(link: &mut Link<'_>) -> Result<(), AskError> {
     let Link { driver, neighbour, .. } = *link;
     let cluster = driver.cluster().map(str::to_owned);
     let digest = driver.members.read(Directory::digest);
-    let question =
-        Question::First { cluster: cluster.clone(), requires_tokens: driver.requires_tokens(), digest };
+    let question = Question::First {
+        cluster: cluster.clone(),
+        requires_tokens: driver.requires_tokens(),
+        digest: digest.clone(),
+        is_learned: link.origin == Origin::Learned,
+    };
     let Answer { entries, mut cursor, welcome } = neighbour.ask(MEMBERS, &question).await?;
     let Some(welcome) = welcome.filter(|it| it.requires_tokens || !driver.requires_tokens()) else {
         return Ok(());
@@ -145,7 +161,11 @@ async fn learn(link: &mut Link<'_>) -> Result<(), AskError> {
 
     let source = Some(neighbour.link());
     let standing = Standing { is_trusted: welcome.is_trusted, user: welcome.user };
+    let unknown = driver.members.read(|directory| directory.lacked_by(&digest, &welcome.digest, &entries));
     link.admit(Author::Itself, standing, |directory| directory.merge(wall_clock_ms(), entries, source));
+    if neighbour.is_dialed() && !unknown.is_empty() {
+        driver.members.change(|directory| directory.drop_unknown(wall_clock_ms(), &unknown));
+    }
     loop {
         tokio::time::sleep(GATHER).await;
         let answer =
@@ -173,6 +193,9 @@ impl<'a> Link<'a> {
             None if neighbour.url().is_some() => Origin::Seed,
             None => Origin::Incoming,
         };
+        if origin == Origin::Learned {
+            driver.note_learned_link(neighbour);
+        }
         driver.change(|mesh| mesh.handle_link_up(neighbour.link(), None, origin));
         Link { driver, neighbour, learned_as, origin, attendance: None }
     }
