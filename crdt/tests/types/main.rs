@@ -5,6 +5,7 @@ mod clocks;
 mod derive;
 mod errors;
 mod expire;
+mod indexed_logs;
 mod laws;
 mod lease;
 mod ops;

@@ -68,7 +68,7 @@ messages! { ReceiveError {
 /// assert!(buffer.receive(op(1))?.is_empty()); // a duplicate is ignored
 /// # Ok::<(), crdt::causal::ReceiveError>(())
 /// ```
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CausalBuffer<O> {
     seen: VersionVector,
     waiting: SortedMap<Dot, Tagged<O>>,
@@ -135,6 +135,14 @@ impl<O> CausalBuffer<O> {
             delivered.push(op);
         }
         Ok(delivered)
+    }
+
+    /// Counts an operation as delivered if it is new, lacks nothing, and releases no other. Otherwise it returns
+    /// `false`, and the operation must go through [`receive`](Self::receive).
+    pub(crate) fn admit_if_next(&mut self, op: &Tagged<O>) -> bool {
+        let follows_author = op.dot.seq.checked_sub(1) == Some(op.past.get(op.dot.replica));
+        let is_ready = follows_author && self.waiting.is_empty() && self.seen.covers(&op.past);
+        is_ready && self.seen.advance(op.dot.replica, op.dot.seq)
     }
 
     /// Counts an event and the earlier ones of its author as delivered, for a transport that orders them itself.

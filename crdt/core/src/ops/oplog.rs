@@ -31,96 +31,38 @@
 //! document, use the [`Delta`](crate::Delta) of one transaction, and a [`CausalBuffer`] to deliver them in
 //! order.
 
+mod entries;
 mod grow;
+mod history;
 mod join;
 mod keyed;
+mod lookup;
+mod op;
+mod set;
+mod single;
 mod wire;
 
-use alloc::collections::BTreeSet;
-use alloc::vec;
-use alloc::vec::Vec;
-use core::fmt::Debug;
+use core::cmp::Ordering;
 
 use crate::clock::version::VersionVector;
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::{CausalBuffer, ReceiveError, Tagged};
 use crate::traits::OpCrdt;
-use crate::util::sorted::SortedMap;
+use entries::Entries;
+use history::Open;
 
 pub use grow::{Insert, MaxWrite, MinWrite, TwoPhaseOp};
 pub use keyed::{LwwMapOp, LwwSetOp, MapOp};
-
-/// An operation of a pure operation-based CRDT. The trait defines when an operation becomes redundant, and
-/// how a log of operations evaluates to a value.
-///
-/// ```
-/// use crdt::oplog::{PoLog, PureOp};
-/// use crdt::ReplicaId;
-///
-/// /// The greatest bid wins, so smaller bids become redundant.
-/// #[derive(Clone, PartialEq, Debug)]
-/// struct Bid(u64);
-///
-/// impl PureOp for Bid {
-///     type Value = Option<u64>;
-///     fn is_overridden_by(&self, newer: &Self) -> bool {
-///         newer.0 >= self.0
-///     }
-///     fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Option<u64> {
-///         ops.map(|bid| bid.0).max()
-///     }
-/// }
-///
-/// let mut log = PoLog::new(ReplicaId::from_u128(1), 10);
-/// log.apply(0, Bid(5));
-/// log.apply(0, Bid(7));
-/// assert_eq!((log.value(), log.len()), (Some(7), 1));
-/// ```
-pub trait PureOp: Clone + PartialEq + Debug {
-    /// The value that a log of these operations evaluates to.
-    type Value;
-
-    /// Returns `true` if `newer`, whose author had seen this operation, makes this operation redundant.
-    fn is_overridden_by(&self, newer: &Self) -> bool;
-
-    /// Returns `true` if this operation makes no earlier one redundant, so that the log need not be searched
-    /// when it is applied. Returning `false` is always correct.
-    fn overrides_nothing(&self) -> bool {
-        false
-    }
-
-    /// Returns `true` if the only effect of this operation is to override earlier ones, so that the log need
-    /// not store it.
-    fn is_done_at_once(&self) -> bool {
-        false
-    }
-
-    /// Returns `false` if [`eval`](Self::eval) gives the same value whether this operation comes before or after
-    /// the earlier ones that it does not override. It then keeps its author's time even if one of them is
-    /// stamped far in the future. Returning `true` is always correct.
-    fn needs_order(&self) -> bool {
-        true
-    }
-
-    /// Computes the value from the operations that are not redundant. They are given in order of timestamp,
-    /// then of event id.
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Self::Value
-    where
-        Self: 'a;
-
-    /// Reduces the causally stable operations in `stable` to as few as possible with the same meaning.
-    ///
-    /// Every future operation will have seen those in `stable`. `others` holds the remaining operations of
-    /// the log, which have later timestamps and may be concurrent with the stable ones. The default
-    /// implementation keeps all operations, which is correct if each one contributes to the value.
-    fn compact(stable: Vec<Self>, _others: &[&Self]) -> Vec<Self> {
-        stable
-    }
-}
+pub use op::PureOp;
+pub use set::{AwSetOp, RwSetOp};
+pub use single::{Add, Append, DwFlagOp, EwFlagOp, LwwWrite, MvWrite};
 
 /// A replica of a pure operation-based CRDT, stored as a partially ordered log (PO-Log) of the operations
 /// that are not redundant. Operations that arrive before their dependencies wait in a bounded buffer.
+///
+/// A built-in operation takes `O(log n)` time, plus that for each author and for each operation that it overrides.
+/// One that clears a set or removes a map's key visits all that is in it.
 ///
 /// ```
 /// use crdt::oplog::{AwSetOp, PoLog};
@@ -134,7 +76,7 @@ pub trait PureOp: Clone + PartialEq + Debug {
 /// let again = b.apply(2_000, AwSetOp::Insert("tea")); // concurrently
 /// a.effect(&again)?;
 /// b.effect(&removed)?;
-/// assert!(a.value().contains("tea") && b.value().contains("tea"));
+/// assert!(a.contains("tea") && b.contains("tea"));
 /// assert_eq!(a.len(), 1); // only the last insertion still matters
 /// # Ok::<(), crdt::causal::ReceiveError>(())
 /// ```
@@ -143,10 +85,7 @@ pub struct PoLog<O: PureOp> {
     author: ReplicaId,
     clock: Hlc,
     buffer: CausalBuffer<O>,
-    /// Those that are causally stable and still matter, in order: before all others, and seen by all that will come.
-    stable: Vec<O>,
-    /// The others that still matter, with their stamps.
-    ops: SortedMap<Dot, (Hlc, O)>,
+    entries: Entries<O>,
     /// In a typed document, the last operation of each author that could not be decoded.
     unread: VersionVector,
 }
@@ -156,14 +95,7 @@ impl<O: PureOp> PoLog<O> {
     /// dependencies.
     pub fn new(author: ReplicaId, limit: usize) -> Self {
         let buffer = CausalBuffer::new(limit);
-        PoLog {
-            author,
-            clock: Hlc::ZERO,
-            buffer,
-            stable: Vec::new(),
-            ops: SortedMap::new(),
-            unread: VersionVector::new(),
-        }
+        PoLog { author, clock: Hlc::ZERO, buffer, entries: Entries::new(), unread: VersionVector::new() }
     }
 
     /// Returns the version of the operations that have been applied.
@@ -189,7 +121,7 @@ impl<O: PureOp> PoLog<O> {
 
     /// Returns the number of operations in the log.
     pub fn len(&self) -> usize {
-        self.stable.len() + self.ops.len()
+        self.entries.len()
     }
 
     /// Returns `true` if the log holds no operations.
@@ -197,11 +129,10 @@ impl<O: PureOp> PoLog<O> {
         self.len() == 0
     }
 
-    /// Computes the current value, in `O(n log n)` time.
+    /// Computes the whole value, in at most `O(n log n)` time. A counter, a maximum and a minimum take constant time.
+    /// For one member or key, use `contains`, `get` or [`value_at`](Self::value_at).
     pub fn value(&self) -> O::Value {
-        let mut ops: Vec<_> = self.ops.iter().map(|(dot, (stamp, op))| (*stamp, *dot, op)).collect();
-        ops.sort_unstable_by_key(|(stamp, dot, _)| (*stamp, *dot));
-        O::eval(self.stable.iter().chain(ops.into_iter().map(|(_, _, op)| op)))
+        self.value_at(|_| Ordering::Equal)
     }
 
     /// Applies a local operation, and returns the tagged operation to send to the other replicas.
@@ -217,7 +148,7 @@ impl<O: PureOp> PoLog<O> {
     ///
     /// Stable operations lose their event ids and timestamps, and only those that the value needs are kept. A
     /// stable operation is not compacted while an unstable one has an earlier timestamp, because their order
-    /// may matter.
+    /// may matter. The cost depends on the keys of the newly stable operations, not on the length of the log.
     ///
     /// A replica that was not counted in `stable` and lacks some of the compacted operations can no longer
     /// get them, so later operations wait in its buffer forever. It must continue from a [fork](Self::fork)
@@ -234,14 +165,7 @@ impl<O: PureOp> PoLog<O> {
     /// # let _ = b.apply(0, Add(0));
     /// ```
     pub fn compact(&mut self, stable: &VersionVector) {
-        let open = self.ops.iter().filter(|(dot, _)| !stable.contains(**dot));
-        let first_open = open.map(|(dot, (stamp, _))| (*stamp, *dot)).min();
-        let mut done: Vec<(Hlc, Dot)> = self.ops.iter().map(|(dot, (stamp, _))| (*stamp, *dot)).collect();
-        done.retain(|at| first_open.is_none_or(|open| *at < open));
-        done.sort_unstable();
-        self.stable.extend(done.iter().filter_map(|(_, dot)| self.ops.remove(dot)).map(|(_, op)| op));
-        let others: Vec<&O> = self.ops.values().map(|(_, op)| op).collect();
-        self.stable = O::compact(core::mem::take(&mut self.stable), &others);
+        self.entries.compact(stable);
     }
 
     /// Returns a copy that writes as `author`, which must be a new id. Waiting operations are not copied.
@@ -283,17 +207,18 @@ impl<O: PureOp> PoLog<O> {
         if op.needs_order() { now.with_room().after(self.clock) } else { now.following(self.clock) }
     }
 
-    fn deliver(&mut self, op: Tagged<O>) {
-        self.clock.observe(op.stamp);
-        if !op.op.overrides_nothing() {
-            self.stable.retain(|old| !old.is_overridden_by(&op.op));
-            self.ops.retain(|dot, (_, old)| !(old.is_overridden_by(&op.op) && op.past.contains(*dot)));
+    fn deliver(&mut self, new: Open<O>, past: &VersionVector) {
+        self.clock.observe(new.stamp);
+        if !new.op.overrides_nothing() {
+            self.entries.drop_overridden(&new.op, past);
         }
-        if !op.op.is_done_at_once() {
-            self.ops.insert(op.dot, (op.stamp, op.op));
+        if !new.op.is_done_at_once() {
+            self.entries.insert(new);
         }
     }
 }
+
+impl<O: PureOp + Eq> Eq for PoLog<O> {}
 
 impl<O: PureOp> OpCrdt for PoLog<O> {
     type Command = O;
@@ -307,305 +232,14 @@ impl<O: PureOp> OpCrdt for PoLog<O> {
     }
 
     fn effect(&mut self, op: &Tagged<O>) -> Result<(), ReceiveError> {
-        let delivered = self.buffer.receive(op.clone())?;
-        delivered.into_iter().for_each(|op| self.deliver(op));
+        // Most operations arrive in order, and need not be copied into the buffer and out again.
+        if self.buffer.admit_if_next(op) {
+            self.deliver(Open { dot: op.dot, stamp: op.stamp, op: op.op.clone() }, &op.past);
+            return Ok(());
+        }
+        for Tagged { dot, past, stamp, op } in self.buffer.receive(op.clone())? {
+            self.deliver(Open { dot, stamp, op }, &past);
+        }
         Ok(())
-    }
-}
-
-/// An operation that adds to a counter.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Add(pub i64);
-
-impl PureOp for Add {
-    type Value = i64;
-
-    fn needs_order(&self) -> bool {
-        false
-    }
-
-    fn is_overridden_by(&self, _: &Self) -> bool {
-        false
-    }
-
-    fn overrides_nothing(&self) -> bool {
-        true
-    }
-
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> i64 {
-        within_i64(sum(ops))
-    }
-
-    fn compact(stable: Vec<Self>, _: &[&Self]) -> Vec<Self> {
-        // What is beyond the bounds counts still: it may be taken away again.
-        let (mut rest, mut parts) = (sum(stable.iter()), Vec::new());
-        while rest != 0 || parts.len() < stable.len().min(1) {
-            parts.push(Add(within_i64(rest)));
-            rest -= i128::from(within_i64(rest));
-        }
-        parts
-    }
-}
-
-fn sum<'a>(all: impl Iterator<Item = &'a Add>) -> i128 {
-    all.fold(0, |sum, op| sum.saturating_add(op.0.into()))
-}
-
-fn within_i64(n: i128) -> i64 {
-    n.clamp(i64::MIN.into(), i64::MAX.into()) as i64
-}
-
-/// An operation on an add-wins set.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum AwSetOp<E> {
-    /// Inserts a member.
-    Insert(E),
-    /// Removes a member. Concurrent insertions are not affected.
-    Remove(E),
-    /// Removes all members. Concurrent insertions are not affected.
-    Clear,
-}
-
-impl<E: Ord + Clone + Debug> PureOp for AwSetOp<E> {
-    type Value = BTreeSet<E>;
-
-    fn needs_order(&self) -> bool {
-        false
-    }
-
-    fn is_overridden_by(&self, newer: &Self) -> bool {
-        match (self, newer) {
-            (_, AwSetOp::Clear) => true,
-            (AwSetOp::Insert(old), AwSetOp::Insert(new) | AwSetOp::Remove(new)) => old == new,
-            _ => false,
-        }
-    }
-
-    fn is_done_at_once(&self) -> bool {
-        !matches!(self, AwSetOp::Insert(_))
-    }
-
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> BTreeSet<E>
-    where
-        E: 'a,
-    {
-        let insert = |op: &Self| match op {
-            AwSetOp::Insert(member) => Some(member.clone()),
-            _ => None,
-        };
-        ops.filter_map(insert).collect()
-    }
-
-    fn compact(stable: Vec<Self>, _: &[&Self]) -> Vec<Self> {
-        Self::eval(stable.iter()).into_iter().map(AwSetOp::Insert).collect()
-    }
-}
-
-/// An operation on a remove-wins set.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum RwSetOp<E> {
-    /// Inserts a member, overriding the removals that the author had seen.
-    Insert(E),
-    /// Removes a member, overriding concurrent insertions too.
-    Remove(E),
-}
-
-impl<E: Ord + Clone + Debug> RwSetOp<E> {
-    fn member(&self) -> &E {
-        match self {
-            RwSetOp::Insert(member) | RwSetOp::Remove(member) => member,
-        }
-    }
-}
-
-/// The members that were put in, without those that were taken out; each with whether it was put in.
-fn inserted_without_removed<'a, E: Ord + Clone + 'a>(
-    ops: impl Iterator<Item = (bool, &'a E)>,
-) -> BTreeSet<E> {
-    let (mut inserted, mut removed) = (BTreeSet::new(), BTreeSet::new());
-    for (is_in, member) in ops {
-        if is_in {
-            inserted.insert(member)
-        } else {
-            removed.insert(member)
-        };
-    }
-    inserted.difference(&removed).map(|member| (*member).clone()).collect()
-}
-
-impl<E: Ord + Clone + Debug> PureOp for RwSetOp<E> {
-    type Value = BTreeSet<E>;
-
-    fn needs_order(&self) -> bool {
-        false
-    }
-
-    fn is_overridden_by(&self, newer: &Self) -> bool {
-        self.member() == newer.member()
-    }
-
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> BTreeSet<E>
-    where
-        E: 'a,
-    {
-        inserted_without_removed(ops.map(|op| match op {
-            RwSetOp::Insert(member) => (true, member),
-            RwSetOp::Remove(member) => (false, member),
-        }))
-    }
-
-    /// Keeps a removal as long as it may have to win over an insertion that is not stable yet.
-    fn compact(stable: Vec<Self>, others: &[&Self]) -> Vec<Self> {
-        let open: BTreeSet<&E> = others.iter().map(|op| op.member()).collect();
-        let (mut left, done): (Vec<_>, Vec<_>) =
-            stable.into_iter().partition(|op| open.contains(op.member()));
-        left.extend(Self::eval(done.iter()).into_iter().map(RwSetOp::Insert));
-        left
-    }
-}
-
-/// An operation on an enable-wins flag.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum EwFlagOp {
-    /// Enables the flag.
-    Enable,
-    /// Disables the flag. Concurrent enables are not affected.
-    Disable,
-}
-
-impl PureOp for EwFlagOp {
-    type Value = bool;
-
-    fn needs_order(&self) -> bool {
-        false
-    }
-
-    fn is_overridden_by(&self, _: &Self) -> bool {
-        true
-    }
-
-    fn is_done_at_once(&self) -> bool {
-        *self == EwFlagOp::Disable
-    }
-
-    fn eval<'a>(mut ops: impl Iterator<Item = &'a Self>) -> bool {
-        ops.next().is_some()
-    }
-
-    fn compact(mut stable: Vec<Self>, _: &[&Self]) -> Vec<Self> {
-        stable.truncate(1);
-        stable
-    }
-}
-
-/// An operation on a disable-wins flag.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DwFlagOp {
-    /// Enables the flag, overriding the disables that the author had seen.
-    Enable,
-    /// Disables the flag, overriding concurrent enables too.
-    Disable,
-}
-
-impl PureOp for DwFlagOp {
-    type Value = bool;
-
-    fn needs_order(&self) -> bool {
-        false
-    }
-
-    fn is_overridden_by(&self, _: &Self) -> bool {
-        true
-    }
-
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> bool {
-        let (mut raised, mut lowered) = (false, false);
-        for op in ops {
-            raised |= *op == DwFlagOp::Enable;
-            lowered |= *op == DwFlagOp::Disable;
-        }
-        raised && !lowered
-    }
-
-    /// Keeps a disable as long as it may have to win over an enable that is not stable yet.
-    fn compact(stable: Vec<Self>, others: &[&Self]) -> Vec<Self> {
-        match (others.is_empty(), Self::eval(stable.iter())) {
-            (true, true) => vec![DwFlagOp::Enable],
-            (true, false) => Vec::new(),
-            (false, _) => stable,
-        }
-    }
-}
-
-/// A write to a last-writer-wins register.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct LwwWrite<T>(pub T);
-
-impl<T: Clone + PartialEq + Debug> PureOp for LwwWrite<T> {
-    type Value = Option<T>;
-
-    fn needs_order(&self) -> bool {
-        false
-    }
-
-    fn is_overridden_by(&self, _: &Self) -> bool {
-        true
-    }
-
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Option<T>
-    where
-        T: 'a,
-    {
-        ops.last().map(|op| op.0.clone())
-    }
-
-    fn compact(stable: Vec<Self>, _: &[&Self]) -> Vec<Self> {
-        stable.into_iter().next_back().into_iter().collect()
-    }
-}
-
-/// A write to a multi-value register, which keeps all concurrent values.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MvWrite<T>(pub T);
-
-impl<T: Clone + PartialEq + Debug> PureOp for MvWrite<T> {
-    type Value = Vec<T>;
-
-    fn needs_order(&self) -> bool {
-        false
-    }
-
-    fn is_overridden_by(&self, _: &Self) -> bool {
-        true
-    }
-
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Vec<T>
-    where
-        T: 'a,
-    {
-        ops.map(|op| op.0.clone()).collect()
-    }
-}
-
-/// An operation that appends an entry to a log.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Append<T>(pub T);
-
-impl<T: Clone + PartialEq + Debug> PureOp for Append<T> {
-    type Value = Vec<T>;
-
-    fn is_overridden_by(&self, _: &Self) -> bool {
-        false
-    }
-
-    fn overrides_nothing(&self) -> bool {
-        true
-    }
-
-    fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Vec<T>
-    where
-        T: 'a,
-    {
-        ops.map(|op| op.0.clone()).collect()
     }
 }

@@ -11,6 +11,7 @@
 mod chunks;
 mod entry;
 mod iter;
+mod list;
 mod map;
 mod search;
 #[cfg(feature = "serde")]
@@ -21,5 +22,6 @@ mod tests;
 
 pub use entry::{Entry, OccupiedEntry, VacantEntry};
 pub use iter::{IntoIter, IntoKeys, IntoValues, Iter, IterMut, Keys, KeysInRange, Range, Values, ValuesMut};
+pub(crate) use list::SortedList;
 pub use map::SortedMap;
 pub use set::SortedSet;

@@ -31,6 +31,7 @@ const MIN_VERSION_BYTES: usize = 4 << 20;
 /// let mut doc = TypedDoc::new(crdt::ReplicaId::from_u128(1));
 /// let members = doc.update_ops(0, |ops: &mut Ops<AwSetOp<String>>| {
 ///     ops.apply(AwSetOp::Insert("tea".into()));
+///     assert!(ops.log().contains("tea"));
 ///     ops.value().len()
 /// })?;
 /// assert_eq!(members, 1);
@@ -52,6 +53,11 @@ impl<O: PureOp> Ops<O> {
     /// The current value, including the operations of this edit.
     pub fn value(&self) -> O::Value {
         self.log.value()
+    }
+
+    /// The log, including the operations of this edit. It can look up one member or key without computing the value.
+    pub fn log(&self) -> &PoLog<O> {
+        &self.log
     }
 }
 

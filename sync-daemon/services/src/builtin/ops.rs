@@ -1,5 +1,7 @@
 //! [`AnyOp`]: stands in for an operation of any built-in operation-based CRDT.
 
+use std::cmp::Ordering;
+
 use crdt::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crdt::oplog::{
     Add, Append, AwSetOp, DwFlagOp, EwFlagOp, Insert, LwwMapOp, LwwSetOp, LwwWrite, MapOp, MaxWrite,
@@ -53,6 +55,31 @@ macro_rules! any_op {
                 match (self, newer) {
                     $((AnyOp::$name(op), AnyOp::$name(newer)) => op.is_overridden_by(newer),)*
                     _ => false, // both were decoded from the same shape
+                }
+            }
+
+            fn compare_keys(&self, other: &Self) -> Ordering {
+                match (self, other) {
+                    $((AnyOp::$name(op), AnyOp::$name(other)) => op.compare_keys(other),)*
+                    _ => Ordering::Equal,
+                }
+            }
+
+            fn keeps_total(&self) -> bool {
+                match self {
+                    $(AnyOp::$name(op) => op.keeps_total(),)*
+                }
+            }
+
+            /// A document is never compacted, so this serves only its totals.
+            fn compact(stable: Vec<Self>, others: &[&Self]) -> Vec<Self> {
+                match stable.first() {
+                    $(Some(AnyOp::$name(_)) if others.is_empty() => {
+                        let ops = stable.into_iter().filter_map(|op| if let AnyOp::$name(op) = op { Some(*op) } else { None });
+                        let left = <$type>::compact(ops.collect(), &[]);
+                        left.into_iter().map(|op| AnyOp::$name(Box::new(op))).collect()
+                    })*
+                    _ => stable,
                 }
             }
 

@@ -2,19 +2,31 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::fmt::Debug;
 
-use super::{PureOp, inserted_without_removed};
+use super::PureOp;
+use super::set::inserted_without_removed;
 
 /// An operation that inserts a member into a grow-only set.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Insert<E>(pub E);
+
+impl<E> Insert<E> {
+    pub(super) fn member(&self) -> &E {
+        &self.0
+    }
+}
 
 impl<E: Ord + Clone + Debug> PureOp for Insert<E> {
     type Value = BTreeSet<E>;
 
     fn needs_order(&self) -> bool {
         false
+    }
+
+    fn compare_keys(&self, other: &Self) -> Ordering {
+        self.member().cmp(other.member())
     }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {
@@ -42,11 +54,23 @@ pub enum TwoPhaseOp<E> {
     Remove(E),
 }
 
+impl<E> TwoPhaseOp<E> {
+    pub(super) fn member(&self) -> &E {
+        match self {
+            TwoPhaseOp::Insert(member) | TwoPhaseOp::Remove(member) => member,
+        }
+    }
+}
+
 impl<E: Ord + Clone + Debug> PureOp for TwoPhaseOp<E> {
     type Value = BTreeSet<E>;
 
     fn needs_order(&self) -> bool {
         false
+    }
+
+    fn compare_keys(&self, other: &Self) -> Ordering {
+        self.member().cmp(other.member())
     }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {
@@ -90,6 +114,10 @@ impl<T: Ord + Clone + Debug> PureOp for MaxWrite<T> {
         false
     }
 
+    fn keeps_total(&self) -> bool {
+        true
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
         newer.0 >= self.0
     }
@@ -115,6 +143,10 @@ impl<T: Ord + Clone + Debug> PureOp for MinWrite<T> {
 
     fn needs_order(&self) -> bool {
         false
+    }
+
+    fn keeps_total(&self) -> bool {
+        true
     }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {

@@ -1,11 +1,16 @@
 //! What a typed document needs of a log: operations with a short causal past, and a join of two logs that were
 //! never compacted, so that a saved log can stand in for its operations.
 
+use core::mem;
+
+use super::entries::Entries;
+use super::history::Open;
 use super::{PoLog, PureOp};
 use crate::clock::version::VersionVector;
 use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::{CausalBuffer, Tagged};
 use crate::traits::OpCrdt;
+use crate::util::sorted::SortedSet;
 
 impl<O: PureOp> PoLog<O> {
     /// Writes as `author` from now on.
@@ -24,8 +29,9 @@ impl<O: PureOp> PoLog<O> {
         let previous = self.version().get(self.author);
         let mut past = VersionVector::new();
         if !op.overrides_nothing() {
-            let overridden = self.ops.iter().filter(|(_, (_, old))| old.is_overridden_by(&op));
-            past = overridden.map(|(dot, _)| (dot.replica, dot.seq)).collect();
+            for dot in self.entries.overridden_by(&op, self.version()) {
+                past.advance(dot.replica, dot.seq);
+            }
             // Those who can decode these decide whether they are overridden.
             past.merge(&self.unread);
         }
@@ -44,7 +50,7 @@ impl<O: PureOp> PoLog<O> {
         }
         self.buffer.pass(dot);
         match op {
-            Some(op) => self.deliver(Tagged { dot, past, stamp, op }),
+            Some(op) => self.deliver(Open { dot, stamp, op }, &past),
             None => {
                 self.unread.advance(dot.replica, dot.seq);
                 self.clock.observe(stamp);
@@ -60,7 +66,7 @@ impl<O: PureOp> PoLog<O> {
 
     /// Whether some operations have lost their ids to [`compact`](Self::compact).
     pub(crate) fn is_compacted(&self) -> bool {
-        !self.stable.is_empty()
+        self.entries.has_stable()
     }
 
     /// Gives the same result as delivering the operations that only `other` has seen.
@@ -69,8 +75,20 @@ impl<O: PureOp> PoLog<O> {
     /// operation has seen it, so no operation is overridden only in the union of the two logs.
     pub(crate) fn join(&mut self, other: PoLog<O>) {
         let (ours, theirs) = (self.buffer.seen(), other.buffer.seen());
-        self.ops.retain(|dot, _| !theirs.contains(*dot) || other.ops.contains_key(dot));
-        self.ops.extend(other.ops.into_iter().filter(|(dot, _)| !ours.contains(*dot)));
+        let mut held_by_both = SortedSet::new();
+        let own = mem::replace(&mut self.entries, Entries::new());
+        for open in other.entries.into_open() {
+            if ours.contains(open.dot) {
+                held_by_both.insert(open.dot);
+            } else {
+                self.entries.insert(open);
+            }
+        }
+        for open in own.into_open() {
+            if !theirs.contains(open.dot) || held_by_both.contains(&open.dot) {
+                self.entries.insert(open);
+            }
+        }
         self.buffer = CausalBuffer::after(ours.clone().merged(theirs), 0);
         self.unread.merge(&other.unread);
         self.clock.observe(other.clock);

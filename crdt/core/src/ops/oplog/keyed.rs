@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::fmt::Debug;
 
 use super::PureOp;
@@ -16,7 +17,12 @@ pub enum LwwSetOp<E> {
 }
 
 impl<E> LwwSetOp<E> {
-    fn member(&self) -> (&E, bool) {
+    pub(super) fn member(&self) -> &E {
+        self.entry().0
+    }
+
+    /// The member, and whether it is inserted.
+    fn entry(&self) -> (&E, bool) {
         match self {
             LwwSetOp::Insert(member) => (member, true),
             LwwSetOp::Remove(member) => (member, false),
@@ -31,15 +37,19 @@ impl<E: Ord + Clone + Debug> PureOp for LwwSetOp<E> {
         false
     }
 
+    fn compare_keys(&self, other: &Self) -> Ordering {
+        self.member().cmp(other.member())
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
-        self.member().0 == newer.member().0
+        self.member() == newer.member()
     }
 
     fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> BTreeSet<E>
     where
         E: 'a,
     {
-        let last: BTreeMap<&E, bool> = ops.map(LwwSetOp::member).collect();
+        let last: BTreeMap<&E, bool> = ops.map(LwwSetOp::entry).collect();
         last.into_iter().filter(|(_, is_in)| *is_in).map(|(member, _)| member.clone()).collect()
     }
 
@@ -59,6 +69,10 @@ pub enum LwwMapOp<K, T> {
 }
 
 impl<K, T> LwwMapOp<K, T> {
+    pub(super) fn key(&self) -> &K {
+        self.entry().0
+    }
+
     fn entry(&self) -> (&K, Option<&T>) {
         match self {
             LwwMapOp::Put(key, value) => (key, Some(value)),
@@ -74,8 +88,12 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> PureOp for LwwMapOp<K
         false
     }
 
+    fn compare_keys(&self, other: &Self) -> Ordering {
+        self.key().cmp(other.key())
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
-        self.entry().0 == newer.entry().0
+        self.key() == newer.key()
     }
 
     fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> BTreeMap<K, T>
@@ -115,11 +133,40 @@ pub enum MapOp<K, O> {
     Remove(K),
 }
 
+impl<K, O> MapOp<K, O> {
+    pub(super) fn key(&self) -> &K {
+        match self {
+            MapOp::Update(key, _) | MapOp::Remove(key) => key,
+        }
+    }
+}
+
 impl<K: Ord + Clone + Debug, O: PureOp> PureOp for MapOp<K, O> {
     type Value = BTreeMap<K, O::Value>;
 
     fn needs_order(&self) -> bool {
         matches!(self, MapOp::Update(_, op) if op.needs_order())
+    }
+
+    fn compare_keys(&self, other: &Self) -> Ordering {
+        match (self, other) {
+            (MapOp::Update(ours, op), MapOp::Update(theirs, other)) => {
+                ours.cmp(theirs).then_with(|| op.compare_keys(other))
+            }
+            _ => self.key().cmp(other.key()),
+        }
+    }
+
+    fn keeps_total(&self) -> bool {
+        matches!(self, MapOp::Update(_, op) if op.keeps_total())
+    }
+
+    fn compacts_nothing(&self) -> bool {
+        matches!(self, MapOp::Update(_, op) if op.compacts_nothing())
+    }
+
+    fn overrides_nothing(&self) -> bool {
+        matches!(self, MapOp::Update(_, op) if op.overrides_nothing())
     }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {

@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use super::entries::Entries;
+use super::history::Open;
 use super::{
     Add, Append, AwSetOp, DwFlagOp, EwFlagOp, Insert, LwwMapOp, LwwSetOp, LwwWrite, MapOp, MaxWrite,
     MinWrite, MvWrite, PoLog, PureOp, RwSetOp, TwoPhaseOp,
@@ -14,7 +16,6 @@ use crate::codec::{
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::CausalBuffer;
-use crate::util::sorted::SortedMap;
 
 /// For operations of one kind: what is written.
 macro_rules! of_one_kind {
@@ -152,34 +153,30 @@ impl<O: PureOp> PoLog<O> {
         O: Decode,
     {
         let (version, clock) = <(VersionVector, Hlc)>::decode(r)?;
-        let mut stable = Vec::new();
+        let mut entries = Entries::new();
         while bool::decode(r)? {
-            stable.push(O::decode(r)?);
+            entries.push_stable(O::decode(r)?);
         }
-        let mut ops: SortedMap<Dot, (Hlc, O)> = SortedMap::new();
+        let mut last = None;
         let mut unread = VersionVector::new();
         for _ in 0..r.count(2)? {
             let (dot, stamp) = <(Dot, Hlc)>::decode(r)?;
             let op = r.skippable(O::decode)?;
-            if ops.last_key_value().is_some_and(|(last, _)| *last >= dot) {
+            if last.is_some_and(|last| last >= dot) {
                 return Err(r.invalid("operations must be sorted by event"));
             }
             if !version.contains(dot) || stamp > clock {
                 return Err(r.invalid("an operation is not covered by the log's version"));
             }
             match op {
-                Some(op) => _ = ops.insert(dot, (stamp, op)),
+                Some(op) => {
+                    last = Some(dot);
+                    entries.insert(Open { dot, stamp, op });
+                }
                 None => _ = unread.advance(dot.replica, dot.seq),
             }
         }
-        Ok(PoLog {
-            author: ReplicaId::MIN,
-            clock,
-            buffer: CausalBuffer::after(version, 0),
-            stable,
-            ops,
-            unread,
-        })
+        Ok(PoLog { author: ReplicaId::MIN, clock, buffer: CausalBuffer::after(version, 0), entries, unread })
     }
 }
 
@@ -188,17 +185,18 @@ struct State<'a, O: PureOp>(&'a PoLog<O>);
 
 impl<O: PureOp + Encode> Encode for State<'_, O> {
     fn encode(&self, w: &mut Writer) {
-        let PoLog { author: _, clock, buffer, stable, ops, unread: _ } = self.0;
+        let PoLog { author: _, clock, buffer, entries, unread: _ } = self.0;
         buffer.seen().encode(w);
         clock.encode(w);
-        for op in stable {
+        for op in entries.stable() {
             true.encode(w); // one more: an operation may have no bytes, so that their number could not be checked
             op.encode(w);
         }
         false.encode(w);
-        w.u64(ops.len() as u64);
-        for (dot, (stamp, op)) in ops {
-            w.dot(*dot);
+        let open = entries.open();
+        w.u64(open.len() as u64);
+        for Open { dot, stamp, op } in open {
+            w.dot(dot);
             stamp.encode(w);
             w.value_frame(|w| op.encode(w));
         }

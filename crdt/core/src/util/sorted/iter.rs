@@ -28,7 +28,7 @@ where
     }
 
     #[inline]
-    fn next(&mut self) -> Option<Items::Item> {
+    pub(super) fn next(&mut self) -> Option<Items::Item> {
         loop {
             if let Some(item) = self.front.next() {
                 return Some(item);
