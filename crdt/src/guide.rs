@@ -46,6 +46,7 @@
 //! | know whether one replica has seen everything that another has | [`VersionVector`] |
 //! | draw the causal graph of events | [`EventGraph::to_dot`](graph::EventGraph::to_dot), [`to_mermaid`](graph::EventGraph::to_mermaid) |
 //! | replicate one value without a document | [`Replica`](replica::Replica) |
+//! | put changes, operations or whole replicas into your own serde messages | `Snapshot`, feature `serde-types` |
 //! | merge your own struct or enum of CRDTs | `#[derive(Crdt)]`, feature `derive`; [`OneOf`](one_of::OneOf) |
 //! | choose a type | [`counter`], [`register`], [`set`], [`flag`], [`map`], [`tree`], [`log`] |
 //! | keep a counter from going below zero, even offline | [`BoundedCounter`](counter::BoundedCounter) |
@@ -93,12 +94,13 @@
 //! | Feature | Provides |
 //! |---|---|
 //! | `std` | encodings of `HashMap` and `HashSet`. `doc` includes them |
-//! | `doc` | [`Doc`]: documents with text, lists, undo, history and snapshots. Every feature below except `derive` and `kit` enables it |
+//! | `doc` | [`Doc`]: documents with text, lists, undo, history and snapshots. Every feature below except `derive`, `serde-types` and `kit` enables it |
 //! | `sync` | modules `sync`, the protocol without I/O, and `typed`; the `sync-daemon` crate adds networking and storage |
 //! | `automerge` | `AutomergeDoc` |
 //! | `yjs` | `YjsDoc` |
 //! | `derive` | `#[derive(Crdt)]`, `#[derive(Encode, Decode)]`; for documents `#[derive(Schema)]`, `#[derive(Plain)]` |
-//! | `serde` | `put_value`, `reconcile` and `hydrate`; `Serde`, for serde types in registers and sets; module `plain`: serde support for the visible content |
+//! | `serde-types` | serde for changes, operations, deltas, ids and clocks; `Snapshot`, for whole replicas; `Serde`, for serde types in registers and sets. It needs `std` |
+//! | `serde` | `serde-types`; `put_value`, `reconcile` and `hydrate`; module `plain`: serde support for the visible content |
 //! | `json` | `Value::to_json`, `from_json` and `parse_json`: JSON without loss. It enables `serde` |
 //! | `kit` | module `testkit`: the convergence kit for your own types, without documents |
 //! | `testkit` | `kit`, its models of documents, and the network simulator |

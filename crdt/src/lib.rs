@@ -41,7 +41,7 @@
 #![no_std]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-#[cfg(feature = "serde")]
+#[cfg(feature = "serde-types")]
 extern crate alloc;
 
 #[cfg(feature = "doc")]
@@ -50,14 +50,17 @@ pub mod doc;
 mod fuzz_crdt;
 pub mod guide;
 pub mod internal;
-#[cfg(feature = "serde")]
+#[cfg(feature = "serde-types")]
 mod serde_value;
 
+#[cfg(feature = "serde-types")]
+#[doc(inline)]
+pub use crdt_core::Snapshot;
 #[doc(inline)]
 pub use crdt_core::{
-    Applied, ApplyError, BadReplicaId, Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector, causal,
-    codec, context, counter, dots, dvv, flag, lease, log, map, matrix, one_of, oplog, register, replica, set,
-    traits, tree,
+    Applied, ApplyError, BadReplicaId, Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector,
+    VersionVectorIter, causal, codec, context, counter, dots, dvv, flag, lease, log, map, matrix, one_of,
+    oplog, register, replica, set, traits, tree,
 };
 #[cfg(feature = "derive")]
 #[doc = include_str!("derive.md")]
@@ -94,7 +97,7 @@ pub use crdt_testkit::strategy;
 #[cfg(feature = "doc")]
 #[doc(no_inline)]
 pub use doc::Doc;
-#[cfg(feature = "serde")]
+#[cfg(feature = "serde-types")]
 pub use serde_value::{Serde, SerdeError};
 
 #[doc(hidden)] // the paths of release 0.3.0

@@ -10,8 +10,8 @@ use core::ops::Deref;
 
 use ciborium::Value;
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{self, DeserializeOwned};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const QUIET_NAN: f64 = f64::from_bits(0x7ff8_0000_0000_0000);
 
@@ -89,6 +89,22 @@ impl<T: DeserializeOwned> Decode for Serde<T> {
         }
         let value = read(&cbor).map_err(|_| r.invalid("CBOR does not fit the serde type"))?;
         Ok(Serde { value, cbor })
+    }
+}
+
+/// Writes the value as `T` does, and not its CBOR.
+impl<T: Serialize> Serialize for Serde<T> {
+    fn serialize<Out: Serializer>(&self, out: Out) -> Result<Out::Ok, Out::Error> {
+        self.value.serialize(out)
+    }
+}
+
+/// Reads a `T` and [wraps](Serde::new) it. The result equals the sender's unless `T` writes other bytes the
+/// second time, as a `HashSet` or a variant read as `#[serde(other)]` does.
+impl<'de, T: Serialize + DeserializeOwned> Deserialize<'de> for Serde<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let value = T::deserialize(from)?;
+        Serde::new(value).map_err(de::Error::custom)
     }
 }
 

@@ -21,6 +21,7 @@ pages! {
     apps_rust_documents: "docs/apps/rust/documents.md",
     apps_rust_editors: "docs/apps/rust/editors.md",
     apps_rust_first_app: "docs/apps/rust/first-app.md",
+    apps_rust_messages: "docs/apps/rust/messages.md",
     apps_rust_replication: "docs/apps/rust/replication.md",
     apps_rust_typed: "docs/apps/rust/typed.md",
     apps_rust_types: "docs/apps/rust/types.md",

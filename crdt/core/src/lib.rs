@@ -35,10 +35,12 @@ pub mod traits;
 pub mod typed;
 mod types;
 
-pub use clock::version::VersionVector;
+pub use clock::version::{VersionVector, VersionVectorIter};
 pub use clock::{context, dvv, lease, matrix};
 pub use delta::{Applied, ApplyError, Delta, Replicated};
 pub use hlc::Hlc;
 pub use id::{BadReplicaId, Dot, ReplicaId, Span};
 pub use ops::{causal, oplog};
+#[cfg(feature = "serde")]
+pub use plain::{Snapshot, map_len};
 pub use types::{counter, flag, log, map, one_of, register, set, tree};

@@ -1,5 +1,10 @@
 //! Serde support for the clocks and the data types. The module `crdt::plain` describes it.
 
+mod base64;
+mod bytes;
+mod ops;
+mod snapshot;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
@@ -10,6 +15,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::dvv::DottedVersionVector;
 use crate::clock::matrix::MatrixClock;
 use crate::clock::version::VersionVector;
+use crate::codec::Ordered;
 use crate::dots::DotStore;
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
@@ -22,6 +28,15 @@ use crate::types::one_of::{OneOf, Variants};
 use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crate::types::tree::{NodeId, Tree};
+
+pub use snapshot::Snapshot;
+
+/// The length to announce for a map. Binary formats such as postcard need it. Others get none, because a
+/// document treats a map of unknown length differently.
+#[doc(hidden)]
+pub fn map_len(out: &impl Serializer, len: usize) -> Option<usize> {
+    (!out.is_human_readable()).then_some(len)
+}
 
 /// One line for each type: its bounds, and what it is as plain data.
 #[doc(hidden)]
@@ -42,7 +57,8 @@ macro_rules! shown {
 #[macro_export]
 macro_rules! fields {
     ($out:expr, $($name:ident: $value:expr),* $(,)?) => {{
-        let mut map = $out.serialize_map(None)?;
+        let len = $crate::map_len(&$out, [$(stringify!($name)),*].len());
+        let mut map = $out.serialize_map(len)?;
         $(map.serialize_entry(stringify!($name), $value)?;)*
         map.end()
     }};
@@ -62,15 +78,21 @@ shown! {
     [E: Ord + Clone + Debug + Serialize] AwSet<E>: |set, out| out.collect_seq(set.iter());
     [E: Ord + Clone + Debug + Serialize] RwSet<E>: |set, out| out.collect_seq(set.iter());
     [E: Ord + Clone + Debug + Serialize] GSet<E>: |set, out| out.collect_seq(set.iter());
-    [E: Ord + Clone + Debug + Serialize] TwoPhaseSet<E>: |set, out| out.collect_seq(set.iter());
-    [E: Ord + Clone + Debug + Serialize] LwwSet<E>: |set, out| out.collect_seq(set.iter());
+    [E: Ord + Clone + Debug + Serialize] TwoPhaseSet<E>: |set, out| counted(set.iter(), out);
+    [E: Ord + Clone + Debug + Serialize] LwwSet<E>: |set, out| counted(set.iter(), out);
     [K: Ord + Clone + Debug + Serialize, V: DotStore + Serialize] OrMap<K, V>: |map, out| out.collect_map(map.iter());
     [K: Ord + Clone + Debug + Serialize, V: DotStore + Serialize] GMap<K, V>: |map, out| out.collect_map(map.iter());
-    [K: Ord + Clone + Debug + Serialize, T: Clone + PartialEq + Debug + Serialize] LwwMap<K, T>:
-        |map, out| out.collect_map(map.iter());
+    [K: Ord + Clone + Debug + Serialize, T: Clone + PartialEq + Debug + Serialize] LwwMap<K, T>: |map, out| {
+        let len = map_len(&out, map.len());
+        let mut entries = out.serialize_map(len)?;
+        for (key, value) in map.iter() {
+            entries.serialize_entry(key, value)?;
+        }
+        entries.end()
+    };
     [T: Serialize] Log<T>: |log, out| out.collect_seq(log.iter());
     [V: DotStore + Serialize] Tree<V>: |tree, out| {
-        out.collect_seq(tree.children(None).map(|node| Branch { tree, node }))
+        counted(tree.children(None).map(|node| Branch { tree, node }), out)
     };
     [E: Variants + Serialize] OneOf<E>: |choice, out| choice.get().serialize(out);
     [] DotRanges: |ranges, out| out.collect_map(by_replica(ranges.iter_ranges()));
@@ -81,7 +103,38 @@ shown! {
     [] ReplicaId: |id, out| out.collect_str(id);
     [] VersionVector: |version, out| out.collect_map(version.iter());
     [] Hlc: |stamp, out| out.serialize_u64(stamp.to_bits());
-    [] Dot: |dot, out| fields!(out, replica: &dot.replica, seq: &dot.seq);
+    [] Dot: |dot, out| {
+        // A format such as postcard reads a struct back only if it was written as one.
+        let Dot { replica, seq } = *dot;
+        if out.is_human_readable() {
+            fields!(out, replica: &replica, seq: &seq)
+        } else {
+            DotFields { replica, seq }.serialize(out)
+        }
+    };
+    [] Span: |span, out| SpanFields::serialize(span, out);
+    [F: Copy + Serialize] Ordered<F>: |float, out| float.get().serialize(out);
+}
+
+/// Writes a sequence whose iterator does not know its length. Binary formats such as postcard need it.
+fn counted<Out: Serializer>(items: impl Iterator<Item: Serialize>, out: Out) -> Result<Out::Ok, Out::Error> {
+    let items: Vec<_> = items.collect();
+    out.collect_seq(items)
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+#[serde(rename = "Fields", deny_unknown_fields)]
+struct DotFields {
+    replica: ReplicaId,
+    seq: u64,
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+#[serde(remote = "Span", rename = "Span", deny_unknown_fields)]
+struct SpanFields {
+    replica: ReplicaId,
+    after: u64,
+    to: u64,
 }
 
 /// For each replica its runs, each as its first and its last event.
@@ -138,9 +191,11 @@ const MAX_DEPTH: usize = 100;
 impl<V: DotStore + Serialize> Serialize for Branch<'_, V> {
     fn serialize<Out: Serializer>(&self, out: Out) -> Result<Out::Ok, Out::Error> {
         let Branch { tree, node } = *self;
-        let mut map = out.serialize_map(None)?;
+        let shows_children = tree.child_count(Some(node)) > 0 && tree.ancestors(node).count() < MAX_DEPTH;
+        let len = map_len(&out, 1 + usize::from(shows_children));
+        let mut map = out.serialize_map(len)?;
         map.serialize_entry("value", &tree.get(node))?;
-        if tree.child_count(Some(node)) > 0 && tree.ancestors(node).count() < MAX_DEPTH {
+        if shows_children {
             let below: Vec<_> = tree.children(Some(node)).map(|node| Branch { tree, node }).collect();
             map.serialize_entry("children", &below)?;
         }
@@ -156,18 +211,42 @@ impl<'de> Deserialize<'de> for ReplicaId {
 
 impl<'de> Deserialize<'de> for Dot {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        #[derive(serde::Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Fields {
-            replica: ReplicaId,
-            seq: u64,
-        }
-        let Fields { replica, seq } = Fields::deserialize(from)?;
+        let DotFields { replica, seq } = DotFields::deserialize(from)?;
         if (1..=Dot::MAX_SEQ).contains(&seq) {
             Ok(Dot::new(replica, seq))
         } else {
             Err(de::Error::custom("sequence number out of range"))
         }
+    }
+}
+
+impl<'de> Deserialize<'de> for Span {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let span = SpanFields::deserialize(from)?;
+        if span.after < span.to && span.to <= Dot::MAX_SEQ {
+            Ok(span)
+        } else {
+            Err(de::Error::custom("span is empty or exceeds the maximum sequence number"))
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for MatrixClock {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        // Each row is written as an option, which shows in a binary format.
+        let rows = BTreeMap::<ReplicaId, Option<VersionVector>>::deserialize(from)?;
+        let mut clock = MatrixClock::new(rows.keys().copied());
+        for (member, row) in rows {
+            let row = row.ok_or_else(|| de::Error::custom("a member has no version"))?;
+            clock.saw(member, &row);
+        }
+        Ok(clock)
+    }
+}
+
+impl<'de, F: Copy + Deserialize<'de>> Deserialize<'de> for Ordered<F> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        F::deserialize(from).map(Ordered::new)
     }
 }
 

@@ -15,7 +15,7 @@
 //!    then implements `DotStore`, `Encode` and `Decode`. If the type keeps tombstones, pass the macro a
 //!    function that drops the stable ones, as `types/flag/dw.rs` does.
 //! 3. Write the mutators. Each takes a [`Cx`](crate::dots::Cx), which issues new dots and records removed
-//!    ones.
+//!    ones. Add `clear` and `Eq`, and for a collection the `iterator!` of `types/iter.rs`.
 //! 4. Document how concurrent edits resolve and what each operation costs, with a runnable example.
 //! 5. Implement `Display` in `display.rs` and `Serialize` in `plain.rs`.
 //! 6. Test convergence: implement `Edited` in `testkit.rs`, write the specification in
@@ -30,6 +30,7 @@
 
 pub mod counter;
 pub mod flag;
+mod iter;
 pub mod log;
 pub mod map;
 pub mod one_of;

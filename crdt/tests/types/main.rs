@@ -2,15 +2,18 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod clocks;
+mod collections;
 mod derive;
 mod errors;
 mod expire;
 mod indexed_logs;
 mod laws;
 mod lease;
+mod messages;
 mod ops;
 mod queries;
 mod removals;
+mod serde_forms;
 #[path = "../support/mod.rs"]
 mod support;
 mod tree;

@@ -1,5 +1,6 @@
 //! Version vectors, which record how many events of each replica have been seen.
 
+mod iter;
 mod list;
 mod shared;
 mod tree;
@@ -13,6 +14,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::id::{Dot, ReplicaId, Span};
 use crate::util::gallop::{GallopCursor, is_small_batch};
 use crate::util::sort::LeanSort;
+pub use iter::VersionVectorIter;
 use list::Entry;
 pub use list::entry_hash;
 use shared::Shared;
@@ -141,6 +143,11 @@ impl VersionVector {
     /// Iterates over the replicas and their latest sequence numbers, in order of replica id.
     #[inline]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (ReplicaId, u64)> + '_ {
+        self.entries()
+    }
+
+    #[inline]
+    fn entries(&self) -> Iter<'_> {
         match &self.0 {
             Entries::List(entries) => Iter::of_list(entries),
             Entries::Tree(tree, _) => Iter::of_tree(tree),
@@ -151,6 +158,23 @@ impl VersionVector {
     #[inline]
     pub fn advance(&mut self, replica: ReplicaId, seq: u64) -> bool {
         self.update(replica, |old| old.max(seq)) < seq
+    }
+
+    /// Records the next event of `replica`, and returns its id. Only that replica may call this.
+    ///
+    /// ```
+    /// use crdt::{Dot, ReplicaId, VersionVector};
+    /// let a = ReplicaId::from_u128(1);
+    /// let mut clock = VersionVector::new();
+    /// clock.increment(a);
+    /// assert_eq!(clock.increment(a), Dot::new(a, 2));
+    /// ```
+    #[inline]
+    #[doc(alias = "tick")]
+    pub fn increment(&mut self, replica: ReplicaId) -> Dot {
+        let seq = self.get(replica).saturating_add(1);
+        self.advance(replica, seq);
+        Dot::new(replica, seq)
     }
 
     /// Changes the entry of a replica, where 0 stands for none. Returns its old value.
@@ -364,6 +388,15 @@ impl FromIterator<(ReplicaId, u64)> for VersionVector {
             entries.dedup_by_key(|entry| entry.0);
         }
         VersionVector::from_sorted(entries)
+    }
+}
+
+/// [Advances](VersionVector::advance) each entry, so none is lowered.
+impl Extend<(ReplicaId, u64)> for VersionVector {
+    fn extend<I: IntoIterator<Item = (ReplicaId, u64)>>(&mut self, entries: I) {
+        for (replica, seq) in entries {
+            self.advance(replica, seq);
+        }
     }
 }
 

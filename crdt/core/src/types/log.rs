@@ -9,6 +9,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore, Unread, within};
 use crate::hlc::Hlc;
 use crate::id::Dot;
+use crate::types::iter::iterator;
 use crate::util::ranked_set::{self, RankedSet};
 use crate::util::sorted::SortedMap;
 
@@ -113,10 +114,27 @@ impl<T> Log<T> {
         self.entries.is_empty()
     }
 
+    /// Removes all entries. Concurrent appends are not affected.
+    pub fn clear(&mut self, cx: &mut Cx)
+    where
+        T: Clone + PartialEq + Debug,
+    {
+        DotStore::clear(self, cx);
+    }
+
     fn put(&mut self, dot: Dot, stamp: Hlc, entry: T) {
         self.order.insert((stamp, dot));
         self.entries.insert(dot, (stamp, entry));
     }
+}
+
+impl<T: Eq> Eq for Log<T> {}
+
+iterator! {
+    LogIter for [T] Log<T>,
+    entries: ranked_set::Iter<'a, (Hlc, Dot)> = |log| log.order.iter(),
+    item: &'a T = |log, (_, dot)| log.get(*dot),
+    exact
 }
 
 /// The entries of a log in order. Unlike `Iterator::map`, it skips entries without visiting them.

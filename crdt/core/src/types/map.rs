@@ -35,6 +35,6 @@ mod grow;
 mod lww;
 mod or;
 
-pub use grow::GMap;
-pub use lww::LwwMap;
-pub use or::OrMap;
+pub use grow::{GMap, GMapIter};
+pub use lww::{LwwMap, LwwMapIter};
+pub use or::{OrMap, OrMapIter};

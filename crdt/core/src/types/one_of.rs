@@ -139,6 +139,12 @@ impl<E: Variants> OneOf<E> {
         self.chosen.candidates().filter_map(|(dot, _, number)| Some((dot, Self::known(*number)?)))
     }
 
+    /// Removes the choice and the contents of all variants. Concurrent edits are not affected, and neither are
+    /// contents that cannot be cleared, such as a [`BoundedCounter`](crate::counter::BoundedCounter).
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
     /// Chooses a variant, unless it is already chosen, and returns it for editing. The functions that the
     /// derive macro generates call this. The caller must not replace the result with a different variant.
     #[doc(hidden)]
@@ -184,6 +190,8 @@ impl<E: Variants> OneOf<E> {
         }
     }
 }
+
+impl<E: Eq> Eq for OneOf<E> {}
 
 impl<E: Variants> DotStore for OneOf<E> {
     fn is_bottom(&self) -> bool {

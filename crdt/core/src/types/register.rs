@@ -10,4 +10,4 @@ mod mv;
 pub use lww::LwwRegister;
 pub use max::MaxRegister;
 pub use min::MinRegister;
-pub use mv::MvRegister;
+pub use mv::{MvRegister, MvRegisterIter};

@@ -65,7 +65,7 @@ struct Place {
 ///     assert_eq!(tree.children(None).collect::<Vec<_>>(), [first, second, third, last]);
 /// });
 /// ```
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Position {
     /// Before all siblings.
     First,
@@ -158,6 +158,8 @@ impl<V: PartialEq> PartialEq for Tree<V> {
 
 /// Formats the visible outline and everything that `==` compares: the recorded position and the value of each
 /// node, including the nodes in the trash.
+impl<V: Eq> Eq for Tree<V> {}
+
 impl<V: DotStore> Debug for Tree<V> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let shown = self.walk().map(|(depth, node)| format!("{}{node:?}", "  ".repeat(depth)));
@@ -248,6 +250,12 @@ impl<V: DotStore> Tree<V> {
         if self.end_trash(cx) {
             cx.event();
         }
+    }
+
+    /// Removes all nodes and their data, including the trash. Concurrent edits are not affected, and neither is
+    /// data that cannot be cleared, such as a [`BoundedCounter`](crate::counter::BoundedCounter).
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
     }
 
     /// Ends what is in the trash, by an event that the caller takes; whether there was anything.

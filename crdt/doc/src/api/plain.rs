@@ -18,9 +18,9 @@
 //! assert_eq!(serde_json::from_str::<CausalContext>(&json).unwrap(), seen);
 //! ```
 //!
-//! This is for showing and for logs. It is not how replicas are kept or sent: that is
-//! [`Replica::save`](crdt_core::replica::Replica::save), [`Doc::save`] and
-//! [`Delta`](crdt_core::Delta), which keep what merging needs.
+//! This is for showing and for logs. To keep or send a replica, use what merging needs: a
+//! [`Snapshot`](crdt_core::Snapshot), a [`Change`](crdt_core::replica::Change), a [`Delta`](crdt_core::Delta) or
+//! an [operation](crdt_core::causal::Tagged), which serde also reads back, or [`Doc::save`].
 //!
 //! ```
 //! use crdt::counter::PnCounter;
@@ -35,7 +35,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crdt_core::{fields, shown};
+use crdt_core::{fields, map_len, shown};
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -59,7 +59,8 @@ shown! {
         Origin::Undo => fields!(out, kind: "undo"),
     };
     [] Change: |change, out| {
-        let mut map = out.serialize_map(None)?;
+        let len = map_len(&out, 4 + usize::from(!change.moves.is_empty()));
+        let mut map = out.serialize_map(len)?;
         map.serialize_entry("origin", &change.origin)?;
         map.serialize_entry("authors", &change.authors)?;
         map.serialize_entry("patches", &change.patches)?;

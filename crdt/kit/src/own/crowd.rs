@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crdt::VersionVector;
 use crdt::counter::PnCounter;
-use crdt::dots::{Cx, DotStore};
+use crdt::dots::Cx;
 use crdt::log::Log;
 use crdt::map::OrMap;
 use crdt::register::LwwRegister;

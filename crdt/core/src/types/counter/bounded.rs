@@ -250,6 +250,8 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     }
 }
 
+impl<const MIN: i64> Eq for BoundedCounter<MIN> {}
+
 fn at_least_zero(amount: i128) -> u64 {
     u64::try_from(amount.max(0)).unwrap_or(u64::MAX)
 }

@@ -55,7 +55,14 @@ impl GCounter {
     pub fn by_replica(&self) -> impl Iterator<Item = (ReplicaId, u64)> {
         self.0.by_replica().map(|(replica, net)| (replica, u64::try_from(net).unwrap_or(u64::MAX)))
     }
+
+    /// Resets the counter to 0. If a replica adds concurrently, its whole total remains.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
 }
+
+impl Eq for GCounter {}
 
 impl Total for u64 {
     type Index = ();

@@ -48,7 +48,14 @@ impl OrCounter {
     pub fn get(&self) -> i64 {
         self.0.sum.get().clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
+
+    /// Resets the counter to 0. Concurrent additions are not affected.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
 }
+
+impl Eq for OrCounter {}
 
 impl Total for i64 {
     type Index = ();

@@ -45,6 +45,11 @@ impl PnCounter {
         }
     }
 
+    /// Resets the counter to 0. If a replica adds concurrently, its whole total remains.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
     /// By how much the replicas in this part of a counter moved it beyond what another counts of them.
     #[doc(hidden)]
     pub fn more_than(&self, other: &PnCounter) -> i64 {
@@ -73,6 +78,8 @@ impl PnCounter {
             .map(|(replica, net)| (replica, net.clamp(i64::MIN.into(), i64::MAX.into()) as i64))
     }
 }
+
+impl Eq for PnCounter {}
 
 impl Total for (u64, u64) {
     type Index = ();

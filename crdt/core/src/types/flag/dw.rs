@@ -36,7 +36,7 @@ use crate::id::Dot;
 /// b.apply(&off);
 /// assert!(!a.value().is_enabled() && !b.value().is_enabled());
 /// ```
-#[derive(Clone, Default, PartialEq, Debug)]
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct DwFlag(#[doc(hidden)] pub (DotSet, DotSet));
 
 impl DwFlag {
@@ -64,6 +64,12 @@ impl DwFlag {
     pub fn is_enabled(&self) -> bool {
         let (raised, lowered) = &self.0;
         !raised.is_bottom() && lowered.is_bottom()
+    }
+
+    /// Resets the flag and drops its tombstones. Unlike [`disable`](Self::disable), it loses to a concurrent
+    /// enable.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
     }
 }
 

@@ -31,7 +31,7 @@ use crate::id::Dot;
 /// b.apply(&off);
 /// assert!(a.value().is_enabled() && b.value().is_enabled());
 /// ```
-#[derive(Clone, Default, PartialEq, Debug)]
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct EwFlag(DotSet);
 
 impl EwFlag {
@@ -48,6 +48,11 @@ impl EwFlag {
     /// Returns `true` if the flag is enabled.
     pub fn is_enabled(&self) -> bool {
         !self.0.is_bottom()
+    }
+
+    /// Resets the flag. This is the same as [`disable`](Self::disable).
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
     }
 }
 

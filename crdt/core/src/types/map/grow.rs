@@ -2,11 +2,13 @@
 
 use alloc::borrow::Borrow;
 use core::fmt::Debug;
+use core::ops::Index;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::{MapEntries, iterator, map_entries};
 
 /// A grow-only map from keys to nested CRDTs. Keys cannot be removed.
 ///
@@ -71,6 +73,56 @@ impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// Returns `true` if the map has a value for `key`.
+    pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
+    where
+        K: Borrow<Q>,
+    {
+        self.get(key).is_some()
+    }
+
+    /// Iterates over the keys in ascending order.
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> + ExactSizeIterator {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// Iterates over the values in key order.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> + ExactSizeIterator {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// Resets the map, as removing its key from an outer map does. Concurrent updates are not affected.
+    ///
+    /// This resets grow-only values too. Do not use it if other code relies on keys or values staying.
+    ///
+    /// A key remains if part of its value cannot be cleared, such as a
+    /// [`BoundedCounter`](crate::counter::BoundedCounter).
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+}
+
+impl<K: Ord + Clone + Debug, V: DotStore + Eq> Eq for GMap<K, V> {}
+
+impl<K: Ord + Clone + Debug + Borrow<Q>, Q: Ord + ?Sized, V: DotStore> Index<&Q> for GMap<K, V> {
+    type Output = V;
+
+    /// Returns the value of `key`.
+    ///
+    /// # Panics
+    /// If the key is absent.
+    #[allow(clippy::expect_used)] // as for the maps of the standard library
+    fn index(&self, key: &Q) -> &V {
+        self.get(key).expect("no entry found for key")
+    }
+}
+
+iterator! {
+    GMapIter for [K: Ord + Clone + Debug, V: DotStore] GMap<K, V>,
+    entries: MapEntries<'a, K, V> = |map| map_entries(&map.0),
+    item: (&'a K, &'a V) = |_, entry| Some(entry),
+    exact
 }
 
 wraps_store!(

@@ -2,12 +2,14 @@
 
 use alloc::borrow::{Borrow, ToOwned};
 use core::fmt::Debug;
+use core::ops::Index;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::{MapEntries, iterator, map_entries};
 use crate::types::register::LwwRegister;
 
 /// A last-writer-wins map from keys to plain values. For each key, the write or removal with the latest
@@ -55,6 +57,7 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> Default for LwwMap<K,
 
 impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
     /// Sets the value of `key`.
+    #[doc(alias = "insert")]
     pub fn put(&mut self, key: K, value: T, cx: &mut Cx) {
         self.0.update(key, cx, |register, cx| register.set(Some(value), cx));
     }
@@ -93,6 +96,53 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &T)> {
         self.0.iter().filter_map(|(key, register)| Some((key, register.get()?.as_ref()?)))
     }
+
+    /// Returns `true` if the map has a value for `key`.
+    pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
+    where
+        K: Borrow<Q>,
+    {
+        self.get(key).is_some()
+    }
+
+    /// Iterates over the keys in ascending order.
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// Iterates over the values in key order.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &T> {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// Removes all keys and tombstones. Unlike [`remove`](Self::remove), it loses to every concurrent write,
+    /// whatever the timestamps.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+}
+
+impl<K: Ord + Clone + Debug, T: Clone + Eq + Debug> Eq for LwwMap<K, T> {}
+
+impl<K: Ord + Clone + Debug + Borrow<Q>, Q: Ord + ?Sized, T: Clone + PartialEq + Debug> Index<&Q>
+    for LwwMap<K, T>
+{
+    type Output = T;
+
+    /// Returns the value of `key`.
+    ///
+    /// # Panics
+    /// If the key is absent.
+    #[allow(clippy::expect_used)] // as for the maps of the standard library
+    fn index(&self, key: &Q) -> &T {
+        self.get(key).expect("no entry found for key")
+    }
+}
+
+iterator! {
+    LwwMapIter for [K: Ord + Clone + Debug, T: Clone + PartialEq + Debug] LwwMap<K, T>,
+    entries: MapEntries<'a, K, LwwRegister<Option<T>>> = |map| map_entries(&map.0),
+    item: (&'a K, &'a T) = |_, (key, register)| Some((key, register.get()?.as_ref()?)),
 }
 
 wraps_store!(

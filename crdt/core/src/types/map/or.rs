@@ -3,11 +3,13 @@
 use alloc::borrow::{Borrow, ToOwned};
 
 use core::fmt::Debug;
+use core::ops::Index;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::{MapEntries, iterator, map_entries};
 use crate::util::sorted::SortedSet;
 
 /// An observed-remove map from keys to nested CRDTs. A key is present as long as its value holds any live
@@ -107,11 +109,59 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.is_empty()
     }
 
+    /// Returns `true` if the map has a value for `key`.
+    pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
+    where
+        K: Borrow<Q>,
+    {
+        self.get(key).is_some()
+    }
+
+    /// Iterates over the keys in ascending order.
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> + ExactSizeIterator {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// Iterates over the values in key order.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> + ExactSizeIterator {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// Removes all keys and everything nested under them. Concurrent updates are not affected.
+    ///
+    /// A key remains if part of its value cannot be cleared, such as a
+    /// [`BoundedCounter`](crate::counter::BoundedCounter).
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
     /// The keys under which something written by one of these events is visible.
     #[doc(hidden)]
     pub fn keys_within(&self, events: &DotRanges) -> SortedSet<K> {
         self.0.sorted_keys_within(events.iter_ranges())
     }
+}
+
+impl<K: Ord + Clone + Debug, V: DotStore + Eq> Eq for OrMap<K, V> {}
+
+impl<K: Ord + Clone + Debug + Borrow<Q>, Q: Ord + ?Sized, V: DotStore> Index<&Q> for OrMap<K, V> {
+    type Output = V;
+
+    /// Returns the value of `key`.
+    ///
+    /// # Panics
+    /// If the key is absent.
+    #[allow(clippy::expect_used)] // as for the maps of the standard library
+    fn index(&self, key: &Q) -> &V {
+        self.get(key).expect("no entry found for key")
+    }
+}
+
+iterator! {
+    OrMapIter for [K: Ord + Clone + Debug, V: DotStore] OrMap<K, V>,
+    entries: MapEntries<'a, K, V> = |map| map_entries(&map.0),
+    item: (&'a K, &'a V) = |_, entry| Some(entry),
+    exact
 }
 
 wraps_store!(

@@ -4,7 +4,7 @@
 macro_rules! extreme {
     ($(#[$doc:meta])* $name:ident, $better:tt, $pick:ident) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Debug)]
+        #[derive(Clone, PartialEq, Eq, Debug)]
         pub struct $name<T: Ord + Clone + Debug>(pub(crate) DotFun<T>);
 
         impl<T: Ord + Clone + Debug> Default for $name<T> {
@@ -39,6 +39,11 @@ macro_rules! extreme {
             /// it, in order of event id.
             pub fn candidates(&self) -> impl DoubleEndedIterator<Item = (Dot, &T)> {
                 self.0.iter()
+            }
+
+            /// Empties the register. Concurrent writes are not affected.
+            pub fn clear(&mut self, cx: &mut Cx) {
+                DotStore::clear(self, cx);
             }
         }
 

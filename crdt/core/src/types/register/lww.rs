@@ -81,6 +81,11 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
         all.into_iter()
     }
 
+    /// Empties the register. Concurrent writes are not affected.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
     /// Calls `f` with the event and the stamp of each value.
     #[doc(hidden)]
     pub fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
@@ -113,6 +118,8 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
         self.0.iter().max_by_key(|(dot, (stamp, _))| (*stamp, *dot))
     }
 }
+
+impl<T: Clone + Eq + Debug> Eq for LwwRegister<T> {}
 
 wraps_store!(
     [T: Clone + PartialEq + Debug] LwwRegister<T>,

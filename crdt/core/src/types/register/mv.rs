@@ -1,11 +1,13 @@
 //! The multi-value register, which keeps all concurrent writes.
 
+use alloc::vec::{self, Vec};
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::iterator;
 
 /// A multi-value register, which keeps all concurrent values until the next write.
 ///
@@ -60,6 +62,30 @@ impl<T: Clone + PartialEq + Debug> MvRegister<T> {
     pub fn candidates(&self) -> impl Iterator<Item = (Dot, &T)> {
         self.0.iter()
     }
+
+    /// Returns the number of values.
+    pub fn len(&self) -> usize {
+        self.iter().count()
+    }
+
+    /// Returns `true` if the register has no value.
+    pub fn is_empty(&self) -> bool {
+        self.iter().next().is_none()
+    }
+
+    /// Empties the register. Concurrent writes are not affected.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+}
+
+impl<T: Clone + Eq + Debug> Eq for MvRegister<T> {}
+
+iterator! {
+    MvRegisterIter for [T: Clone + PartialEq + Debug] MvRegister<T>,
+    entries: vec::IntoIter<&'a T> = |register| Vec::from_iter(register.iter()).into_iter(),
+    item: &'a T = |_, value| Some(value),
+    exact
 }
 
 wraps_store!(

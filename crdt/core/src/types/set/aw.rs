@@ -1,11 +1,13 @@
 //! The add-wins set, also called the observed-remove set.
 
+use alloc::borrow::{Borrow, ToOwned};
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::{MapEntries, iterator, map_entries};
 
 /// An add-wins set (OR-Set): an insertion wins over a concurrent removal. Removed members leave no tombstones
 /// in the set.
@@ -56,8 +58,27 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
         self.0.update_visible(member.clone(), cx, |dots, cx| dots.clear(cx)).is_some()
     }
 
-    /// Returns `true` if the set contains `member`.
+    /// Like [`remove`](Self::remove), but takes any borrowed form of the member, such as a `&str`.
+    pub fn remove_borrowed<Q: ToOwned<Owned = E> + ?Sized>(&mut self, member: &Q, cx: &mut Cx) -> bool {
+        self.remove(&member.to_owned(), cx)
+    }
+
+    /// Removes all members. Concurrent insertions are not affected.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
+    /// Returns `true` if the set contains `member`. To look up a `&str` in a set of `String`s, use
+    /// [`contains_borrowed`](Self::contains_borrowed).
     pub fn contains(&self, member: &E) -> bool {
+        self.contains_borrowed(member)
+    }
+
+    /// Like [`contains`](Self::contains), but takes any borrowed form of the member, such as a `&str`.
+    pub fn contains_borrowed<Q: Ord + ?Sized>(&self, member: &Q) -> bool
+    where
+        E: Borrow<Q>,
+    {
         self.0.get(member).is_some()
     }
 
@@ -87,6 +108,15 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> + ExactSizeIterator {
         self.0.iter().map(|(member, _)| member)
     }
+}
+
+impl<E: Ord + Clone + Debug> Eq for AwSet<E> {}
+
+iterator! {
+    AwSetIter for [E: Ord + Clone + Debug] AwSet<E>,
+    entries: MapEntries<'a, E, DotSet> = |set| map_entries(&set.0),
+    item: &'a E = |_, (member, _)| Some(member),
+    exact
 }
 
 wraps_store!([E: Ord + Clone + Debug] AwSet<E>, [E: Ord + Clone + Debug + Encode], [E: Ord + Clone + Debug + Decode]);

@@ -1,11 +1,13 @@
 //! The grow-only set.
 
+use alloc::borrow::Borrow;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::{MapEntries, iterator, map_entries};
 
 /// A grow-only set (G-Set).
 ///
@@ -49,8 +51,24 @@ impl<E: Ord + Clone + Debug> GSet<E> {
         new
     }
 
-    /// Returns `true` if the set contains `member`.
+    /// Resets the set, as removing its key from a map does. Concurrent insertions are not affected.
+    ///
+    /// This is the only edit that makes the set shrink. Do not use it if other code relies on members staying.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
+    /// Returns `true` if the set contains `member`. To look up a `&str` in a set of `String`s, use
+    /// [`contains_borrowed`](Self::contains_borrowed).
     pub fn contains(&self, member: &E) -> bool {
+        self.contains_borrowed(member)
+    }
+
+    /// Like [`contains`](Self::contains), but takes any borrowed form of the member, such as a `&str`.
+    pub fn contains_borrowed<Q: Ord + ?Sized>(&self, member: &Q) -> bool
+    where
+        E: Borrow<Q>,
+    {
         self.0.get(member).is_some()
     }
 
@@ -68,6 +86,15 @@ impl<E: Ord + Clone + Debug> GSet<E> {
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> + ExactSizeIterator {
         self.0.iter().map(|(member, _)| member)
     }
+}
+
+impl<E: Ord + Clone + Debug> Eq for GSet<E> {}
+
+iterator! {
+    GSetIter for [E: Ord + Clone + Debug] GSet<E>,
+    entries: MapEntries<'a, E, DotSet> = |set| map_entries(&set.0),
+    item: &'a E = |_, (member, _)| Some(member),
+    exact
 }
 
 wraps_store!([E: Ord + Clone + Debug] GSet<E>, [E: Ord + Clone + Debug + Encode], [E: Ord + Clone + Debug + Decode]);

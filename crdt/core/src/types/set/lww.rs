@@ -1,5 +1,6 @@
 //! The last-writer-wins set.
 
+use alloc::borrow::{Borrow, ToOwned};
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
@@ -7,6 +8,7 @@ use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::{MapEntries, iterator, map_entries};
 use crate::types::register::LwwRegister;
 
 /// A last-writer-wins set. For each member, the insertion or removal with the latest timestamp wins.
@@ -61,8 +63,28 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
         was_in
     }
 
-    /// Returns `true` if the set contains `member`.
+    /// Like [`remove`](Self::remove), but takes any borrowed form of the member, such as a `&str`.
+    pub fn remove_borrowed<Q: ToOwned<Owned = E> + ?Sized>(&mut self, member: &Q, cx: &mut Cx) -> bool {
+        self.remove(&member.to_owned(), cx)
+    }
+
+    /// Removes all members and tombstones. Unlike [`remove`](Self::remove), it loses to every concurrent
+    /// insertion, whatever the timestamps.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
+    /// Returns `true` if the set contains `member`. To look up a `&str` in a set of `String`s, use
+    /// [`contains_borrowed`](Self::contains_borrowed).
     pub fn contains(&self, member: &E) -> bool {
+        self.contains_borrowed(member)
+    }
+
+    /// Like [`contains`](Self::contains), but takes any borrowed form of the member, such as a `&str`.
+    pub fn contains_borrowed<Q: Ord + ?Sized>(&self, member: &Q) -> bool
+    where
+        E: Borrow<Q>,
+    {
         self.0.get(member).and_then(LwwRegister::get) == Some(&true)
     }
 
@@ -80,6 +102,14 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
         self.0.iter().filter(|(_, is_in)| is_in.get() == Some(&true)).map(|(member, _)| member)
     }
+}
+
+impl<E: Ord + Clone + Debug> Eq for LwwSet<E> {}
+
+iterator! {
+    LwwSetIter for [E: Ord + Clone + Debug] LwwSet<E>,
+    entries: MapEntries<'a, E, LwwRegister<bool>> = |set| map_entries(&set.0),
+    item: &'a E = |_, (member, is_in)| (is_in.get() == Some(&true)).then_some(member),
 }
 
 wraps_store!(

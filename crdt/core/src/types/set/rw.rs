@@ -1,5 +1,6 @@
 //! The remove-wins set.
 
+use alloc::borrow::{Borrow, ToOwned};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt::{self, Debug};
@@ -10,7 +11,8 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore};
 use crate::id::Dot;
 use crate::types::flag::DwFlag;
-use crate::util::ranked_set::RankedSet;
+use crate::types::iter::iterator;
+use crate::util::ranked_set::{self, RankedSet};
 
 /// A remove-wins set: a removal wins over a concurrent insertion. Use it for access rights, where a
 /// revocation must hold.
@@ -90,8 +92,27 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
         self.1.remove(member)
     }
 
-    /// Returns `true` if the set contains `member`.
+    /// Like [`remove`](Self::remove), but takes any borrowed form of the member, such as a `&str`.
+    pub fn remove_borrowed<Q: ToOwned<Owned = E> + ?Sized>(&mut self, member: &Q, cx: &mut Cx) -> bool {
+        self.remove(&member.to_owned(), cx)
+    }
+
+    /// Removes all members and tombstones. Unlike [`remove`](Self::remove), it loses to a concurrent insertion.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
+    /// Returns `true` if the set contains `member`. To look up a `&str` in a set of `String`s, use
+    /// [`contains_borrowed`](Self::contains_borrowed).
     pub fn contains(&self, member: &E) -> bool {
+        self.contains_borrowed(member)
+    }
+
+    /// Like [`contains`](Self::contains), but takes any borrowed form of the member, such as a `&str`.
+    pub fn contains_borrowed<Q: Ord + ?Sized>(&self, member: &Q) -> bool
+    where
+        E: Borrow<Q>,
+    {
         self.0.get(member).is_some_and(DwFlag::is_enabled)
     }
 
@@ -121,6 +142,15 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
         let members: Vec<E> = enabled.map(|(member, _)| member.clone()).collect();
         RwSet(flags, Box::new(RankedSet::from_sorted(members.into_iter())))
     }
+}
+
+impl<E: Ord + Clone + Debug> Eq for RwSet<E> {}
+
+iterator! {
+    RwSetIter for [E: Ord + Clone + Debug] RwSet<E>,
+    entries: ranked_set::Iter<'a, E> = |set| set.1.iter(),
+    item: &'a E = |_, member| Some(member),
+    exact
 }
 
 impl<E: Ord + Clone + Debug> PartialEq for RwSet<E> {

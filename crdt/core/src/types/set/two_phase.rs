@@ -1,11 +1,13 @@
 //! The two-phase set, in which removal is permanent.
 
+use alloc::borrow::{Borrow, ToOwned};
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 use crate::id::Dot;
+use crate::types::iter::{MapEntries, iterator, map_entries};
 
 /// A two-phase set (2P-Set): a removed member can never be inserted again.
 ///
@@ -65,9 +67,31 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
         was_in
     }
 
-    /// Returns `true` if the set contains `member`.
+    /// Like [`remove`](Self::remove), but takes any borrowed form of the member, such as a `&str`.
+    pub fn remove_borrowed<Q: ToOwned<Owned = E> + ?Sized>(&mut self, member: &Q, cx: &mut Cx) -> bool {
+        self.remove(&member.to_owned(), cx)
+    }
+
+    /// Resets the set, as removing its key from a map does. Concurrent edits are not affected.
+    ///
+    /// The tombstones are dropped too, so removed members can be inserted again. To remove the members
+    /// permanently, [`remove`](Self::remove) each of them.
+    pub fn clear(&mut self, cx: &mut Cx) {
+        DotStore::clear(self, cx);
+    }
+
+    /// Returns `true` if the set contains `member`. To look up a `&str` in a set of `String`s, use
+    /// [`contains_borrowed`](Self::contains_borrowed).
     pub fn contains(&self, member: &E) -> bool {
-        self.0.0.get(member).is_some() && !self.was_removed(member)
+        self.contains_borrowed(member)
+    }
+
+    /// Like [`contains`](Self::contains), but takes any borrowed form of the member, such as a `&str`.
+    pub fn contains_borrowed<Q: Ord + ?Sized>(&self, member: &Q) -> bool
+    where
+        E: Borrow<Q>,
+    {
+        self.0.0.get(member).is_some() && self.0.1.get(member).is_none()
     }
 
     /// Returns `true` if `member` has been removed.
@@ -86,9 +110,17 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
     }
 
     /// Iterates over the members in ascending order.
-    pub fn iter(&self) -> impl Iterator<Item = &E> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
         self.0.0.iter().map(|(member, _)| member).filter(|member| !self.was_removed(member))
     }
+}
+
+impl<E: Ord + Clone + Debug> Eq for TwoPhaseSet<E> {}
+
+iterator! {
+    TwoPhaseSetIter for [E: Ord + Clone + Debug] TwoPhaseSet<E>,
+    entries: MapEntries<'a, E, DotSet> = |set| map_entries(&set.0.0),
+    item: &'a E = |set, (member, _)| (!set.was_removed(member)).then_some(member),
 }
 
 wraps_store!([E: Ord + Clone + Debug] TwoPhaseSet<E>, [E: Ord + Clone + Debug + Encode], [E: Ord + Clone + Debug + Decode]);
