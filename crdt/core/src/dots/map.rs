@@ -15,7 +15,7 @@ use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crate::id::{Dot, Span};
 use crate::util::sort::LeanSort;
-use crate::util::sorted::{SortedMap, SortedSet};
+use crate::util::sorted::{self, SortedMap, SortedSet};
 use smallvec::SmallVec;
 
 /// A nested store for each key, and an index from live dot to key.
@@ -96,6 +96,11 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
 
     /// The visible entries, by key.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &S)> + ExactSizeIterator {
+        self.entries.iter()
+    }
+
+    /// Like [`iter`](Self::iter), with a type that can be named.
+    pub(crate) fn entries(&self) -> sorted::Iter<'_, K, S> {
         self.entries.iter()
     }
 

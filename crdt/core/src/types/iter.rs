@@ -1,19 +1,5 @@
 //! The iterators that `for` loops over the collections use.
 
-use alloc::vec::{self, Vec};
-
-use crate::dots::{DotMap, DotStore};
-
-/// The entries of a [`DotMap`], as a type that can be named.
-pub(super) type MapEntries<'a, K, S> = vec::IntoIter<(&'a K, &'a S)>;
-
-/// Collects the references, because the type of [`DotMap::iter`] has no name. A boxed iterator would not be
-/// `Send`, so a loop in a task could not `await`.
-pub(super) fn map_entries<K: Ord + Clone, S: DotStore>(map: &DotMap<K, S>) -> MapEntries<'_, K, S> {
-    let entries: Vec<_> = map.iter().collect();
-    entries.into_iter()
-}
-
 /// Defines the iterator of a collection, and implements `IntoIterator` for a reference to the collection.
 ///
 /// `entries` iterates over what the collection stores. `item` gives what the loop sees of an entry, or `None`

@@ -8,7 +8,8 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 use crate::id::Dot;
-use crate::types::iter::{MapEntries, iterator, map_entries};
+use crate::types::iter::iterator;
+use crate::util::sorted;
 
 /// A grow-only map from keys to nested CRDTs. Keys cannot be removed.
 ///
@@ -120,7 +121,7 @@ impl<K: Ord + Clone + Debug + Borrow<Q>, Q: Ord + ?Sized, V: DotStore> Index<&Q>
 
 iterator! {
     GMapIter for [K: Ord + Clone + Debug, V: DotStore] GMap<K, V>,
-    entries: MapEntries<'a, K, V> = |map| map_entries(&map.0),
+    entries: sorted::Iter<'a, K, V> = |map| map.0.entries(),
     item: (&'a K, &'a V) = |_, entry| Some(entry),
     exact
 }

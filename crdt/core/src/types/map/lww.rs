@@ -9,8 +9,9 @@ use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
 use crate::id::Dot;
-use crate::types::iter::{MapEntries, iterator, map_entries};
+use crate::types::iter::iterator;
 use crate::types::register::LwwRegister;
+use crate::util::sorted;
 
 /// A last-writer-wins map from keys to plain values. For each key, the write or removal with the latest
 /// timestamp wins.
@@ -141,7 +142,7 @@ impl<K: Ord + Clone + Debug + Borrow<Q>, Q: Ord + ?Sized, T: Clone + PartialEq +
 
 iterator! {
     LwwMapIter for [K: Ord + Clone + Debug, T: Clone + PartialEq + Debug] LwwMap<K, T>,
-    entries: MapEntries<'a, K, LwwRegister<Option<T>>> = |map| map_entries(&map.0),
+    entries: sorted::Iter<'a, K, LwwRegister<Option<T>>> = |map| map.0.entries(),
     item: (&'a K, &'a T) = |_, (key, register)| Some((key, register.get()?.as_ref()?)),
 }
 

@@ -9,8 +9,8 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 use crate::id::Dot;
-use crate::types::iter::{MapEntries, iterator, map_entries};
-use crate::util::sorted::SortedSet;
+use crate::types::iter::iterator;
+use crate::util::sorted::{self, SortedSet};
 
 /// An observed-remove map from keys to nested CRDTs. A key is present as long as its value holds any live
 /// entry.
@@ -159,7 +159,7 @@ impl<K: Ord + Clone + Debug + Borrow<Q>, Q: Ord + ?Sized, V: DotStore> Index<&Q>
 
 iterator! {
     OrMapIter for [K: Ord + Clone + Debug, V: DotStore] OrMap<K, V>,
-    entries: MapEntries<'a, K, V> = |map| map_entries(&map.0),
+    entries: sorted::Iter<'a, K, V> = |map| map.0.entries(),
     item: (&'a K, &'a V) = |_, entry| Some(entry),
     exact
 }

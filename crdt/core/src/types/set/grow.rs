@@ -7,7 +7,8 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 use crate::id::Dot;
-use crate::types::iter::{MapEntries, iterator, map_entries};
+use crate::types::iter::iterator;
+use crate::util::sorted;
 
 /// A grow-only set (G-Set).
 ///
@@ -92,7 +93,7 @@ impl<E: Ord + Clone + Debug> Eq for GSet<E> {}
 
 iterator! {
     GSetIter for [E: Ord + Clone + Debug] GSet<E>,
-    entries: MapEntries<'a, E, DotSet> = |set| map_entries(&set.0),
+    entries: sorted::Iter<'a, E, DotSet> = |set| set.0.entries(),
     item: &'a E = |_, (member, _)| Some(member),
     exact
 }

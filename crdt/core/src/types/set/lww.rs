@@ -8,8 +8,9 @@ use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
 use crate::id::Dot;
-use crate::types::iter::{MapEntries, iterator, map_entries};
+use crate::types::iter::iterator;
 use crate::types::register::LwwRegister;
+use crate::util::sorted;
 
 /// A last-writer-wins set. For each member, the insertion or removal with the latest timestamp wins.
 ///
@@ -108,7 +109,7 @@ impl<E: Ord + Clone + Debug> Eq for LwwSet<E> {}
 
 iterator! {
     LwwSetIter for [E: Ord + Clone + Debug] LwwSet<E>,
-    entries: MapEntries<'a, E, LwwRegister<bool>> = |set| map_entries(&set.0),
+    entries: sorted::Iter<'a, E, LwwRegister<bool>> = |set| set.0.entries(),
     item: &'a E = |_, (member, is_in)| (is_in.get() == Some(&true)).then_some(member),
 }
 

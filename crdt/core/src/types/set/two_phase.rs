@@ -7,7 +7,8 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 use crate::id::Dot;
-use crate::types::iter::{MapEntries, iterator, map_entries};
+use crate::types::iter::iterator;
+use crate::util::sorted;
 
 /// A two-phase set (2P-Set): a removed member can never be inserted again.
 ///
@@ -119,7 +120,7 @@ impl<E: Ord + Clone + Debug> Eq for TwoPhaseSet<E> {}
 
 iterator! {
     TwoPhaseSetIter for [E: Ord + Clone + Debug] TwoPhaseSet<E>,
-    entries: MapEntries<'a, E, DotSet> = |set| map_entries(&set.0.0),
+    entries: sorted::Iter<'a, E, DotSet> = |set| set.0.0.entries(),
     item: &'a E = |set, (member, _)| (!set.was_removed(member)).then_some(member),
 }
 
