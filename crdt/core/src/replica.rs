@@ -1,6 +1,9 @@
 //! [`Replica`] holds one copy of a CRDT value, and [`Change`] is the delta that replicas exchange.
 
 mod causal;
+mod change;
+mod edit;
+mod file;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -8,14 +11,12 @@ use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::version::VersionVector;
-use crate::codec::{
-    Decode, DecodeError, Decoded, DuplicateCheck, Encode, Layout, Reader, Writer, read_body, read_compact,
-    read_in, seal_compact, stand_alone, to_framed_bytes, unseal,
-};
-use crate::dots::{Changes, Cx, DotSorter, DotStore, Entries, RemovalLog};
+use crate::dots::{Changes, Cx, DotSorter, DotStore, RemovalLog};
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
 use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
+
+pub use change::Change;
 
 /// One replica of a CRDT value. The value can be any [`DotStore`], nested to any depth.
 ///
@@ -67,34 +68,6 @@ impl<T: PartialEq> PartialEq for Replica<T> {
         (*author, *clock, seen, removals) == (other.author, other.clock, &other.seen, &other.removals)
             && (value, forgotten) == (&other.value, &other.forgotten)
     }
-}
-
-/// A delta of a [`Replica`]: a set of events and their effects.
-///
-/// A change can carry one edit (an operation), several edits, or the whole state.
-///
-/// ```
-/// use crdt::codec::{from_bytes, to_bytes};
-/// use crdt::replica::{Change, Replica};
-/// use crdt::{ReplicaId, set::GSet};
-/// let mut a: Replica<GSet<String>> = Replica::new(ReplicaId::from_u128(1));
-/// let mut both = a.edit(0, |set, cx| set.insert("tea".into(), cx)); // one edit
-/// both.join(&a.edit(0, |set, cx| set.insert("milk".into(), cx))); // now two edits
-/// let mut b: Replica<GSet<String>> = Replica::new(ReplicaId::from_u128(2));
-/// b.apply(&from_bytes::<Change<_>>(&to_bytes(&both))?);
-/// assert_eq!(b.value(), a.value());
-/// # Ok::<(), crdt::codec::DecodeError>(())
-/// ```
-#[derive(Clone, Default, PartialEq, Debug)]
-#[doc(alias = "Delta")]
-pub struct Change<T> {
-    events: DotRanges,
-    clock: Hlc,
-    removals: RemovalLog,
-    /// If not empty, removals up to this version were garbage-collected and are missing from `removals`. An
-    /// event up to it that is in `events` but not in `fragment` has been removed.
-    forgotten: VersionVector,
-    fragment: T,
 }
 
 impl<T: DotStore> Replica<T> {
@@ -164,17 +137,6 @@ impl<T: DotStore> Replica<T> {
     /// ```
     pub fn update<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> R {
         self.write(now_ms, edit).0
-    }
-
-    /// Runs an edit. Returns its result and the events it created.
-    fn write<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (R, Option<Span>) {
-        let last = self.seen.version().get(self.author);
-        let cx = Cx::with_clock(self.author, last, self.clock, now_ms);
-        self.clock.observe(cx.stamp());
-        let mut writing = Writing { replica: self, cx, ended: false };
-        let result = edit(&mut writing.replica.value, &mut writing.cx);
-        writing.ended = true;
-        (result, writing.cx.span())
     }
 
     /// Returns all events that this replica has seen.
@@ -289,61 +251,6 @@ impl<T: DotStore> Replica<T> {
         self.collect_garbage(stable);
     }
 
-    /// Encodes a snapshot of the replica: a header, the state and a checksum. The author id is not included.
-    ///
-    /// ```
-    /// use crdt::counter::PnCounter;
-    /// use crdt::replica::Replica;
-    /// use crdt::ReplicaId;
-    /// let mut n: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// n.edit(0, |n, cx| n.add(5, cx));
-    /// let copy: Replica<PnCounter> = Replica::load(&n.save(), ReplicaId::from_u128(2))?;
-    /// assert_eq!(copy.value().get(), 5);
-    /// # Ok::<(), crdt::codec::DecodeError>(())
-    /// ```
-    pub fn save(&self) -> Vec<u8>
-    where
-        T: Encode,
-    {
-        seal_compact(*MAGIC, COMPACT, &State(self))
-    }
-
-    /// Loads a snapshot that [`save`](Self::save) wrote.
-    ///
-    /// The loaded replica writes as `author`. Use a new id, unless the snapshot is the only copy of the
-    /// replica and holds everything that was written under the old one.
-    ///
-    /// # Errors
-    /// Fails if the bytes are corrupt, are not a snapshot of this type, or use a newer format.
-    pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Self, DecodeError>
-    where
-        T: Encode + Decode,
-    {
-        Ok(Replica { author, ..Self::load_in(bytes, &Layout::Positional)?.value })
-    }
-
-    /// Like [`save`](Self::save). The framed form has no header or checksum.
-    pub(crate) fn save_in(&self, layout: &Layout) -> Vec<u8>
-    where
-        T: Encode,
-    {
-        if *layout == Layout::Framed { to_framed_bytes(&State(self)) } else { self.save() }
-    }
-
-    /// Reads what [`save_in`](Self::save_in) wrote. The replica has no author.
-    pub(crate) fn load_in(bytes: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError>
-    where
-        T: Decode,
-    {
-        let (format, content) =
-            if *layout == Layout::Framed { (PLAIN, bytes) } else { unseal(MAGIC, PLAIN..=COMPACT, bytes)? };
-        if format == PLAIN {
-            read_in(content, layout, Self::decode_state)
-        } else {
-            read_compact(content, layout, Self::decode_state).map(Decoded::whole)
-        }
-    }
-
     /// Joins the effects of other events.
     ///
     /// A removal can arrive before the event it removes. That event is then never shown, but it does not
@@ -355,160 +262,6 @@ impl<T: DotStore> Replica<T> {
         self.seen.merge(news);
         self.removals.merge(removals);
         self.clock.observe(clock);
-    }
-}
-
-/// A guard around an edit that records its events on drop, even after a panic. Whatever the edit wrote stays
-/// in the value, so its dots must never be issued again.
-struct Writing<'a, T: DotStore> {
-    replica: &'a mut Replica<T>,
-    cx: Cx,
-    /// Whether the edit returned without a panic.
-    ended: bool,
-}
-
-impl<T: DotStore> Drop for Writing<'_, T> {
-    fn drop(&mut self) {
-        let (replica, cx) = (&mut *self.replica, &mut self.cx);
-        if let Some(span) = cx.span() {
-            if self.ended && !replica.expiring.is_empty() {
-                let since = replica.expired.clone();
-                replica.expired.merge(&core::mem::take(&mut replica.expiring));
-                replica.value.expire(&since, &replica.expired, cx);
-            }
-            replica.seen.insert_span(span);
-            replica.removals.record_after(
-                Dot::new(replica.author, span.to),
-                cx.removed(),
-                &replica.forgotten,
-            );
-        }
-        if !self.ended {
-            // A panic may have left the value's indexes out of date, so rebuild them.
-            let (whole, nothing) = (replica.value.part(&replica.events()), CausalContext::new());
-            replica.value = T::default();
-            replica.value.join(&nothing, &whole, &nothing, &mut Changes::default());
-        }
-    }
-}
-
-impl<T: DotStore> Change<T> {
-    /// Joins another change into this one, so that it carries the edits of both.
-    pub fn join(&mut self, other: &Change<T>) {
-        let context = |change: &Change<T>| {
-            let mut seen: CausalContext = change.events.iter_ranges().collect();
-            change.removals.removed().iter_ranges().for_each(|span| seen.insert_span(span));
-            seen
-        };
-        let (ours, theirs) = (context(self), context(other));
-        self.fragment.join(&ours, &other.fragment, &theirs, &mut Changes::default());
-        self.events.extend(&other.events);
-        self.removals.merge(&other.removals);
-        self.forgotten.merge(&other.forgotten);
-        self.clock.observe(other.clock);
-    }
-
-    /// Returns the events that this change carries.
-    pub fn events(&self) -> &DotRanges {
-        &self.events
-    }
-
-    /// Encodes the change as self-contained bytes.
-    ///
-    /// Overwriting one map entry that another replica wrote takes about 65 bytes, of which 32 are the two
-    /// replica ids.
-    pub fn to_bytes(&self) -> Vec<u8>
-    where
-        T: Encode,
-    {
-        let entries = self.removals.shortest(self.last());
-        let mut w = Writer::new().in_short(core::iter::empty());
-        self.events.encode(&mut w);
-        self.clock.encode(&mut w);
-        self.removals.encode_as(entries, &mut w);
-        if !self.forgotten.is_empty() {
-            self.forgotten.encode(&mut w);
-        }
-        self.fragment.encode(&mut w);
-        let flags = u64::from(!self.forgotten.is_empty()) | u64::from(entries.number()) << 1;
-        stand_alone(w, |whole, replicas| whole.u64(replicas << 5 | flags << 2 | SHORT))
-    }
-
-    /// Returns the last event, if the events form a single run.
-    fn last(&self) -> Option<Dot> {
-        let mut spans = self.events.iter_ranges();
-        let span = spans.next()?;
-        spans.next().is_none().then_some(Dot::new(span.replica, span.to))
-    }
-
-    /// Decodes bytes that [`to_bytes`](Self::to_bytes) wrote.
-    ///
-    /// # Errors
-    /// Fails if the bytes are not the canonical encoding of a change, or use a newer format.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError>
-    where
-        T: Encode + Decode,
-    {
-        Self::from_bytes_in(bytes, &Layout::Positional)
-    }
-
-    /// Like [`from_bytes`](Self::from_bytes), for any layout without frames.
-    pub(crate) fn from_bytes_in(bytes: &[u8], layout: &Layout) -> Result<Self, DecodeError>
-    where
-        T: Decode,
-    {
-        let mut r = Reader::new(bytes, &[]);
-        match r.u64()? {
-            found if found == u64::from(COMPACT) => read_compact(&bytes[1..], layout, Self::decode),
-            head if head & 3 == SHORT => {
-                let flags = head >> 2 & 7;
-                read_body(
-                    r,
-                    head >> 5,
-                    |r| r.in_short(core::iter::empty()).in_layout(layout),
-                    |r| Self::decode_short(flags, r),
-                )
-            }
-            found if found > SHORT => Err(DecodeError::Version { found, known: SHORT }),
-            _ => Err(r.invalid("unknown change format")),
-        }
-    }
-
-    /// Reads the start of an encoded change, which tells how many replica ids follow.
-    pub(crate) fn count_replicas(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
-        match r.u64()? {
-            found if found == u64::from(COMPACT) => r.u64(),
-            head if head & 3 == SHORT => Ok(head >> 5),
-            _ => Err(r.invalid("unknown change format")),
-        }
-    }
-
-    /// Decodes the body that [`to_bytes`](Self::to_bytes) wrote after the header.
-    fn decode_short(flags: u64, r: &mut Reader<'_>) -> Result<Self, DecodeError>
-    where
-        T: Decode,
-    {
-        let mut change =
-            Change { events: DotRanges::decode(r)?, clock: Hlc::decode(r)?, ..Change::default() };
-        let last = change.last();
-        let entries = Entries::numbered((flags >> 1) as u8, last);
-        let entries = entries.ok_or_else(|| r.invalid("unknown encoding of removals"))?;
-        change.removals = RemovalLog::decode_as(entries, last, r)?;
-        if flags & 1 == 1 {
-            change.forgotten = VersionVector::decode(r)?;
-            if change.forgotten.is_empty() {
-                return Err(r.invalid("garbage collection horizon is flagged but empty"));
-            }
-        }
-        change.fragment = r.with_duplicate_check(DuplicateCheck::Part, T::decode)?;
-        change.checked(r)
-    }
-
-    /// Checks that every value and removal belongs to one of the change's events.
-    fn checked(self, r: &Reader<'_>) -> Result<Self, DecodeError> {
-        let own = |dot| self.events.contains(dot);
-        check_effects(&self.fragment, &self.removals, own).map_err(|what| r.invalid(what))?;
-        Ok(self)
     }
 }
 
@@ -557,29 +310,6 @@ impl<T: DotStore> OpCrdt for Replica<T> {
     }
 }
 
-impl<T: Encode> Encode for Change<T> {
-    fn encode(&self, w: &mut Writer) {
-        self.events.encode(w);
-        self.clock.encode(w);
-        self.removals.encode(w);
-        self.forgotten.encode(w);
-        self.fragment.encode(w);
-    }
-}
-
-impl<T: Decode + DotStore> Decode for Change<T> {
-    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let change = Change {
-            events: DotRanges::decode(r)?,
-            clock: Hlc::decode(r)?,
-            removals: RemovalLog::decode(r)?,
-            forgotten: VersionVector::decode(r)?,
-            fragment: r.with_duplicate_check(DuplicateCheck::Part, T::decode)?,
-        };
-        change.checked(r)
-    }
-}
-
 /// Checks that `own` accepts the dot of every value and removal, and that no two values share a dot.
 fn check_effects<T: DotStore>(
     value: &T,
@@ -594,48 +324,5 @@ fn check_effects<T: DotStore>(
         Ok(())
     } else {
         Err("a value or removal belongs to an unlisted event, or two values share an event")
-    }
-}
-
-const MAGIC: &[u8; 4] = b"CRDR";
-/// The first format, which is read but no longer written.
-const PLAIN: u8 = 1;
-/// The same fields in the compact encoding.
-const COMPACT: u8 = 2;
-/// The two lowest header bits of a change that uses short timestamps.
-const SHORT: u64 = 3;
-
-/// Encodes a replica without its author.
-struct State<'a, T>(&'a Replica<T>);
-
-impl<T: Encode> Encode for State<'_, T> {
-    fn encode(&self, w: &mut Writer) {
-        self.0.seen.encode(w);
-        self.0.clock.encode(w);
-        self.0.removals.encode(w);
-        self.0.forgotten.encode(w);
-        self.0.value.encode(w);
-    }
-}
-
-impl<T: Decode + DotStore> Replica<T> {
-    /// Reads a [`State`]. The author is not set yet.
-    fn decode_state(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut replica = Replica {
-            author: ReplicaId::MIN,
-            seen: CausalContext::decode(r)?,
-            clock: Hlc::decode(r)?,
-            removals: RemovalLog::decode(r)?,
-            forgotten: VersionVector::decode(r)?,
-            value: r.with_duplicate_check(DuplicateCheck::Whole, T::decode)?,
-            expired: VersionVector::new(),
-            expiring: VersionVector::new(),
-        };
-        // The replica may have been saved before an edit removed the collected tombstones.
-        replica.expiring = replica.forgotten.clone();
-        let mut seen = replica.seen.in_order();
-        let own = |dot| seen.contains(dot);
-        check_effects(&replica.value, &replica.removals, own).map_err(|what| r.invalid(what))?;
-        Ok(replica)
     }
 }
