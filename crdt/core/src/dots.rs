@@ -487,6 +487,14 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        // Most joins bring the first value of a new key.
+        if let (Values::None, Values::One((dot, value))) = (&self.values, &other.values) {
+            if !ours.contains(*dot) {
+                changes.add(*dot);
+                self.values = Values::One((*dot, value.clone()));
+            }
+            return;
+        }
         let new = other.iter().filter(|(dot, _)| !self.values.has(*dot) && !ours.contains(*dot));
         let mut new: List<V> = new.map(|(dot, value)| (dot, value.clone())).collect();
         // A write that is concurrent with many others must not move them all.

@@ -151,6 +151,36 @@ impl<T: DotStore> Replica<T> {
     /// that arrived early from one that claims events nobody wrote, even events under its own id. A
     /// `Doc` applies events in causal order and validates more.
     pub fn apply(&mut self, change: &Change<T>) {
+        match self.next_span(change) {
+            Some(span) => self.apply_next(span, change),
+            None => self.apply_in_any_order(change),
+        }
+    }
+
+    /// Returns the events of a change that has arrived in order: they are the next ones of a single replica, no
+    /// removal has overtaken them, and they remove only what has been seen.
+    fn next_span(&self, change: &Change<T>) -> Option<Span> {
+        let span = change.events.only_span()?;
+        let is_next = self.seen.version().get(span.replica) == span.after && change.forgotten.is_empty();
+        let is_in_order = is_next
+            && !self.removals.removed().overlaps(span)
+            && self.seen.covers_after(span, change.removals.removed());
+        is_in_order.then_some(span)
+    }
+
+    /// Applies a change for which [`next_span`](Self::next_span) has returned `span`. Unlike [`join`](Self::join),
+    /// this needs no union of contexts, and only one entry of the version changes.
+    fn apply_next(&mut self, span: Span, change: &Change<T>) {
+        let theirs = CausalContext::of_edit(span, change.removals.removed());
+        self.value.join(&self.seen, &change.fragment, &theirs, &mut Changes::default());
+        self.seen.insert_span(span);
+        self.removals.merge_next(&change.removals);
+        self.clock.observe(change.clock);
+    }
+
+    /// Like [`apply`](Self::apply), without its short path. Tests compare the two.
+    #[doc(hidden)]
+    pub fn apply_in_any_order(&mut self, change: &Change<T>) {
         let replaced = change.removals.replaced().iter_ranges();
         let news = change.events.iter_ranges().chain(replaced).collect();
         self.join(&change.fragment, &news, &change.removals, change.clock);

@@ -47,6 +47,35 @@ impl CausalContext {
         CausalContext { version: VersionVector::new(), beyond: DotRanges::new() }
     }
 
+    /// The context of an edit: its events, and the dots that it has ended.
+    #[inline]
+    pub(crate) fn of_edit(events: Span, ended: &DotRanges) -> Self {
+        // Most edits end nothing, or just the events before their own. Their context is one run.
+        let after = match ended.only_span() {
+            None if ended.is_empty() => events.after,
+            Some(span) if span.replica == events.replica && span.to == events.after => span.after,
+            _ => return ended.iter_ranges().chain([events]).collect(),
+        };
+        let mut context = CausalContext::new();
+        if after == 0 {
+            context.version.advance(events.replica, events.to);
+        } else {
+            context.beyond = DotRanges::of(Span { after, ..events });
+        }
+        context
+    }
+
+    /// Whether the version contains all of `dots` once it has advanced by `next`, which must follow it.
+    #[inline]
+    pub(crate) fn covers_after(&self, next: Span, dots: &DotRanges) -> bool {
+        let last = |replica| if replica == next.replica { next.to } else { self.version.get(replica) };
+        let is_covered = |span: Span| span.to <= last(span.replica);
+        match dots.only_span() {
+            Some(span) => is_covered(span),
+            None => dots.is_empty() || dots.iter_ranges().all(is_covered),
+        }
+    }
+
     /// Returns the events that have no gap before them.
     pub fn version(&self) -> &VersionVector {
         &self.version
@@ -61,6 +90,18 @@ impl CausalContext {
     #[inline]
     pub fn contains(&self, dot: Dot) -> bool {
         self.version.contains(dot) || self.beyond.contains(dot)
+    }
+
+    /// The run that the context consists of, if it has exactly one.
+    #[inline]
+    pub(crate) fn only_span(&self) -> Option<Span> {
+        match self.version.len() {
+            0 => self.beyond.only_span(),
+            1 if self.beyond.is_empty() => {
+                self.version.iter().next().map(|(replica, to)| Span { replica, after: 0, to })
+            }
+            _ => None,
+        }
     }
 
     /// The context, for lookups in order.

@@ -123,6 +123,13 @@ impl<K: Ord + Clone> Index<K> {
         }
     }
 
+    /// Whether the index is built, and all its dots of the span's replica come before the span.
+    pub(super) fn ends_before(&self, span: Span) -> bool {
+        let Index::Many(all) = self else { return false };
+        let Ok(i) = all.binary_search_by_key(&span.replica, |entry| entry.0) else { return true };
+        all[i].1.last_key_value().is_none_or(|(_, (last, _))| *last <= span.after)
+    }
+
     /// Calls `f` with the key of each dot in `spans`, possibly more than once. Returns `false` if the index
     /// is not built. The cost is proportional to the spans and the results.
     pub(super) fn within<'a>(&'a self, spans: impl Iterator<Item = Span>, mut f: impl FnMut(&'a K)) -> bool {

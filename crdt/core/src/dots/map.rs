@@ -200,6 +200,11 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     /// The keys that another store has not, under which a dot that it has seen is live.
     pub(crate) fn ended(&mut self, other: &Self, theirs: &CausalContext) -> Vec<K> {
         self.make_index();
+        // An edit that only adds has seen nothing that is here. The index cannot tell that of implicit keys.
+        if self.implicit_key.is_none() && theirs.only_span().is_some_and(|span| self.index.ends_before(span))
+        {
+            return Vec::new();
+        }
         let seen = self.find(theirs.iter_ranges(), |dot| theirs.contains(dot));
         seen.into_iter().filter(|key| other.get(*key).is_none()).cloned().collect()
     }

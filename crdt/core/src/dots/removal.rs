@@ -181,6 +181,31 @@ impl RemovalLog {
         }
     }
 
+    /// Like [`merge`](Self::merge), and faster for the log of a single edit.
+    pub(crate) fn merge_next(&mut self, other: &RemovalLog) {
+        let Some((by, removal)) = other.entries.last_key_value() else { return };
+        if other.len() > 1 || !self.supersede(*by, removal) {
+            self.merge(other);
+        }
+    }
+
+    /// Writes an entry over the only one that it replaces, if that keeps the entries sorted, as it does when a replica
+    /// writes one place again and again. Returns whether it did.
+    fn supersede(&mut self, by: Dot, removal: &Removal) -> bool {
+        let Some(replaces) = removal.replaces().only_span() else { return false };
+        if replaces.replica != by.replica || replaces.to >= by.seq || self.replaced().contains(by) {
+            return false;
+        }
+        let first = Dot::new(by.replica, replaces.after + 1);
+        let Some(entry) = self.entries.only_within_mut(&first, &by) else { return false };
+        if entry.0.seq > replaces.to {
+            return false;
+        }
+        *entry = (by, removal.clone());
+        self.note(removal);
+        true
+    }
+
     /// Merges a log of which no entry is replaced here, by adding this one to a copy of it.
     #[inline(never)]
     fn merge_larger(&mut self, other: &RemovalLog) {

@@ -395,6 +395,16 @@ impl<K: Ord, V> SortedMap<K, V> {
         Some((key, value))
     }
 
+    /// Returns the entry with a key in `first..=last`, if there is exactly one. The caller may change its key to another
+    /// in that range, which is faster than a removal and an insertion.
+    #[inline]
+    pub(crate) fn only_within_mut(&mut self, first: &K, last: &K) -> Option<&mut (K, V)> {
+        let at = self.entries.after(self.gap_before(first))?;
+        let is_within = |at| self.entries.get(at).0 <= *last;
+        let is_only = is_within(at) && !self.entries.after(at.after()).is_some_and(is_within);
+        is_only.then(|| self.entries.get_mut(at))
+    }
+
     /// The number of keys that are less than this one. This counts the chunks before it.
     pub(crate) fn rank(&self, key: &K) -> usize {
         let gap = self.gap_before(key);
