@@ -147,6 +147,33 @@ impl<N: Total> Totals<N> {
         }
     }
 
+    /// Joins the usual delta, a replica's new total that ends its previous one, in place. Returns whether it was one.
+    fn join_next(
+        &mut self,
+        ours: &CausalContext,
+        other: &Self,
+        theirs: &CausalContext,
+        changes: &mut Changes,
+    ) -> bool {
+        let (1, Some((&dot, total))) = (other.entries.len(), other.entries.last_key_value()) else {
+            return false;
+        };
+        let Some(span) = theirs.only_span().filter(|span| span.replica == dot.replica) else { return false };
+        let (first, last) = (Dot::new(dot.replica, 0), Dot::new(dot.replica, u64::MAX));
+        let Some(entry) = self.entries.only_within_mut(&first, &last) else { return false };
+        let is_ended = span.after < entry.0.seq && entry.0.seq <= span.to && entry.0 != dot;
+        if !is_ended || ours.contains(dot) {
+            return false;
+        }
+        let (ended, before) = core::mem::replace(entry, (dot, total.clone()));
+        self.sum.0 += total.net() - before.net();
+        before.count(dot.replica, -1, &mut self.index);
+        total.count(dot.replica, 1, &mut self.index);
+        changes.add(dot);
+        changes.remove(ended);
+        true
+    }
+
     /// Joins a large counter, in one pass over both.
     fn join_many(
         &mut self,
@@ -193,6 +220,9 @@ impl<N: Total> DotStore for Totals<N> {
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        if self.join_next(ours, other, theirs, changes) {
+            return;
+        }
         if !is_small_batch(other.entries.len(), self.entries.len()) {
             return self.join_many(ours, other, theirs, changes);
         }
