@@ -39,8 +39,8 @@ fn main() -> Result<(), crdt::codec::DecodeError> {
     println!("{:?} as {:?}", a.value().name.get(), a.value().course.get());
     println!("with {:?}", a.value().ingredients.iter().collect::<Vec<_>>());
 
-    // It can be saved and opened like any other type of this crate.
-    let copy: Replica<Recipe> = Replica::load(&a.save(), ReplicaId::from_u128(3))?;
+    // The file records the type, so it still opens after the struct has gained a field.
+    let copy: Replica<Recipe> = Replica::load(&a.save_with_type(), ReplicaId::from_u128(3))?;
     assert_eq!(copy.value(), a.value());
     Ok(())
 }

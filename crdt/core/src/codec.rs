@@ -24,6 +24,7 @@
 
 mod collections;
 mod compact;
+mod described;
 mod description;
 mod float;
 mod frames;
@@ -44,6 +45,7 @@ use crate::util::sort::LeanSort;
 use crate::util::sorted::SortedMap;
 
 use compact::Previous;
+pub(crate) use described::{read_described, to_described_bytes};
 #[doc(hidden)]
 pub use description::{DerivedKind, Description};
 pub use float::Ordered;
@@ -214,6 +216,9 @@ pub struct Writer {
     compact: Option<Previous>,
     /// In the framed form, the positions in the body of the dots that a removal ends.
     removable: Option<Vec<usize>>,
+    /// The level of nesting, as a reader will count it.
+    depth: usize,
+    is_too_deep: bool,
 }
 
 impl Writer {
@@ -239,6 +244,8 @@ impl Writer {
             last: 0,
             compact: None,
             removable: None,
+            depth: 0,
+            is_too_deep: false,
         }
     }
 
@@ -370,6 +377,21 @@ impl Writer {
     #[inline]
     pub(crate) fn table(&self) -> &[ReplicaId] {
         &self.table
+    }
+
+    /// Writes what [`Reader::nested`] reads.
+    #[doc(hidden)]
+    #[inline]
+    pub fn nested(&mut self, write: impl FnOnce(&mut Writer)) {
+        self.is_too_deep |= self.depth == Reader::MAX_DEPTH;
+        self.depth += 1;
+        write(self);
+        self.depth -= 1;
+    }
+
+    /// Whether something was nested deeper than a reader allows.
+    pub(crate) fn is_too_deep(&self) -> bool {
+        self.is_too_deep
     }
 
     /// Writes a number of items in front of them. `items` writes them, and returns that number.

@@ -1,5 +1,6 @@
 //! [`Replica`] holds one copy of a CRDT value, and [`Change`] is the delta that replicas exchange.
 
+mod audit;
 mod causal;
 mod change;
 mod edit;
@@ -16,6 +17,7 @@ use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
 use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
 
+use audit::Audit;
 pub use change::Change;
 
 /// One replica of a CRDT value. The value can be any [`DotStore`], nested to any depth.
@@ -60,15 +62,20 @@ pub struct Replica<T> {
     expired: VersionVector,
     /// The next edit removes the tombstones up to this version. Empty if there are none to remove.
     expiring: VersionVector,
+    /// Finds assignments to the value, in debug builds. This field is neither saved nor compared.
+    audit: Audit<T>,
 }
 
 impl<T: PartialEq> PartialEq for Replica<T> {
     fn eq(&self, other: &Self) -> bool {
-        let Replica { author, clock, seen, value, removals, forgotten, expired: _, expiring: _ } = self;
+        let Replica { author, clock, seen, value, removals, forgotten, expired: _, expiring: _, audit } =
+            self;
         (*author, *clock, seen, removals) == (other.author, other.clock, &other.seen, &other.removals)
-            && (value, forgotten) == (&other.value, &other.forgotten)
+            && (audit.shown(value), forgotten) == (other.audit.shown(&other.value), &other.forgotten)
     }
 }
+
+impl<T: Eq> Eq for Replica<T> {}
 
 impl<T: DotStore> Replica<T> {
     /// Creates an empty replica that writes as `author`. No other replica may ever write under the same id.
@@ -82,12 +89,38 @@ impl<T: DotStore> Replica<T> {
             forgotten: VersionVector::new(),
             expired: VersionVector::new(),
             expiring: VersionVector::new(),
+            audit: Audit::NONE,
         }
+    }
+
+    /// Returns a copy that writes as `author`, which must be an id that no other replica uses.
+    ///
+    /// A [`clone`](Clone::clone) keeps the id, so only one of the two may go on editing.
+    ///
+    /// ```
+    /// use crdt::counter::PnCounter;
+    /// use crdt::replica::Replica;
+    /// use crdt::ReplicaId;
+    /// let mut a: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(1));
+    /// a.update(0, |n, cx| n.add(5, cx));
+    /// let mut b = a.fork(ReplicaId::from_u128(2));
+    /// a.update(0, |n, cx| n.add(1, cx));
+    /// a.apply(&b.edit(0, |n, cx| n.add(2, cx)));
+    /// assert_eq!((a.value().get(), b.value().get()), (8, 7));
+    /// ```
+    #[must_use]
+    pub fn fork(&self, author: ReplicaId) -> Self {
+        Replica { author, ..self.clone() }
+    }
+
+    /// Returns the id under which this replica writes.
+    pub fn author(&self) -> ReplicaId {
+        self.author
     }
 
     /// Returns the current value.
     pub fn value(&self) -> &T {
-        &self.value
+        self.audit.shown(&self.value)
     }
 
     /// Returns the causal context: the events that this replica has seen.
@@ -104,11 +137,22 @@ impl<T: DotStore> Replica<T> {
     ///
     /// `now_ms` is the wall-clock time in milliseconds. Last-writer-wins types use it to order concurrent
     /// writes.
+    ///
+    /// Change the value only through methods that take the [`Cx`]. Other replicas cannot follow an assignment such as
+    /// `it.tags = AwSet::default()`, a swap, or an edit of a copy. To empty a value, call `clear(cx)`.
+    ///
+    /// # Panics
+    /// In debug builds, if the closure makes such an assignment. The assignment is undone first, so the replica stays
+    /// usable. A value with more than 256 entries is not checked after every edit, so the panic may come from a later
+    /// edit or from [`save`](Self::save).
     pub fn edit<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> Change<T> {
         self.edit_with(now_ms, edit).0
     }
 
     /// Like [`edit`](Self::edit), but also returns the closure's result, such as an error.
+    ///
+    /// # Panics
+    /// As [`edit`](Self::edit).
     pub fn edit_with<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (Change<T>, R) {
         let (result, span) = self.write(now_ms, edit);
         let mut change = Change { clock: self.clock, ..Change::default() };
@@ -135,8 +179,16 @@ impl<T: DotStore> Replica<T> {
     /// b.apply(&a.delta_since(b.seen().version())); // one change for all of them
     /// assert_eq!(b.value().len(), 100);
     /// ```
+    ///
+    /// # Panics
+    /// As [`edit`](Self::edit).
     pub fn update<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> R {
         self.write(now_ms, edit).0
+    }
+
+    /// Returns the value as other replicas are to get it.
+    fn sent(&self) -> &T {
+        self.audit.sent(&self.value)
     }
 
     /// Returns all events that this replica has seen.
@@ -173,6 +225,7 @@ impl<T: DotStore> Replica<T> {
     fn apply_next(&mut self, span: Span, change: &Change<T>) {
         let theirs = CausalContext::of_edit(span, change.removals.removed());
         self.value.join(&self.seen, &change.fragment, &theirs, &mut Changes::default());
+        self.audit.join(&self.seen, &change.fragment, &theirs);
         self.seen.insert_span(span);
         self.removals.merge_next(&change.removals);
         self.clock.observe(change.clock);
@@ -208,14 +261,14 @@ impl<T: DotStore> Replica<T> {
             events.extend(&self.ended_within(self.forgotten.meet(since)));
             forgotten.merge(&self.forgotten);
         }
-        let (removals, fragment) = (self.removals.part(&events), self.value.part(&events));
+        let (removals, fragment) = (self.removals.part(&events), self.sent().part(&events));
         Change { events, clock: self.clock, removals, forgotten, fragment }
     }
 
     /// Returns the events up to `version` that were seen but are no longer live. Scans the whole value.
     fn ended_within(&self, version: VersionVector) -> DotRanges {
         let mut live = Vec::new();
-        self.value.for_each_dot(&mut |dot| live.extend(version.contains(dot).then_some(dot)));
+        self.sent().for_each_dot(&mut |dot| live.extend(version.contains(dot).then_some(dot)));
         let live: DotRanges = live.into_iter().collect();
         self.seen.meet(&version.into()).since(&live.iter_ranges().collect()).collect()
     }
@@ -289,6 +342,7 @@ impl<T: DotStore> Replica<T> {
         let ended = news.iter_ranges().flat_map(|span| self.removals.removed().parts(span));
         let (ours, theirs) = (self.seen.with(ended), news.with(removals.removed().iter_ranges()));
         self.value.join(&ours, fragment, &theirs, &mut Changes::default());
+        self.audit.join(&ours, fragment, &theirs);
         self.seen.merge(news);
         self.removals.merge(removals);
         self.clock.observe(clock);
@@ -306,7 +360,7 @@ impl<T: DotStore> StateCrdt for Replica<T> {
         if pays && seen.covers(&other.forgotten) {
             self.apply(&other.delta_since(seen));
         } else {
-            self.join(&other.value, &other.seen, &other.removals, other.clock);
+            self.join(other.sent(), &other.seen, &other.removals, other.clock);
         }
         self.forgotten.merge(&other.forgotten);
     }

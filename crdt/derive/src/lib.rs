@@ -448,7 +448,8 @@ fn encode(input: &DeriveInput, role: Role) -> Result<TokenStream, Error> {
     let body = match &input.data {
         Data::Struct(data) => {
             let values = members(&data.fields).into_iter().map(|(member, _)| quote!(&self.#member));
-            encode_fields(input, role, &data.fields, values)
+            let fields = encode_fields(input, role, &data.fields, values);
+            quote!(w.nested(|w| { #fields });)
         }
         Data::Enum(data) => encode_enum(input, role, data),
         Data::Union(data) => return Err(Error::new(data.union_token.span, "a union cannot be encoded")),

@@ -1,17 +1,20 @@
 //! Tests of the clocks and of the state-based and op-based types.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
+mod assignments;
 mod clocks;
 mod collections;
 mod derive;
 mod errors;
 mod expire;
 mod indexed_logs;
+mod in_order;
 mod laws;
 mod lease;
 mod messages;
 mod ops;
 mod queries;
+mod releases;
 mod removals;
 mod serde_forms;
 #[path = "../support/mod.rs"]

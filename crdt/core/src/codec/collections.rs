@@ -20,7 +20,7 @@ pub(super) fn write_items<T>(
     w.u64(items.len() as u64);
     for item in items {
         let start = w.len();
-        write(item, w);
+        w.nested(|w| write(item, w));
         if w.len() == start {
             w.u8(0);
         }

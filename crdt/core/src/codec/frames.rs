@@ -1,7 +1,7 @@
 //! The framed form, in which a reader can skip the fields and values that its version of a type does not know.
 //!
 //! A frame is a length and its content. Each field of a derived CRDT is in one, and so is each value of a store.
-//! Only typed documents use this form. In all others, the methods here add no bytes.
+//! Only typed documents and described files use this form. In all others, the methods here add no bytes.
 //!
 //! The bytes begin with the positions of their live dots. A reader thus finds the dots in a frame that it skips, and
 //! the store around the frame keeps them, so that a removal covers what could not be read.

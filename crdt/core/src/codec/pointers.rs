@@ -13,7 +13,7 @@ macro_rules! pointer {
     ($pointer:ident) => {
         impl<T: Encode> Encode for $pointer<T> {
             fn encode(&self, w: &mut Writer) {
-                T::encode(self, w);
+                w.nested(|w| T::encode(self, w));
             }
 
             fn write_type_name(name: &mut TypeName) {

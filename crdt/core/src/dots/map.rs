@@ -66,6 +66,8 @@ impl<K: Ord, S: PartialEq> PartialEq for DotMap<K, S> {
     }
 }
 
+impl<K: Ord, S: Eq> Eq for DotMap<K, S> {}
+
 impl<K: Ord + Debug, S: Debug> Debug for DotMap<K, S> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         self.entries.fmt(f)

@@ -224,6 +224,11 @@ impl RemovalLog {
         self.replaced.as_deref().unwrap_or(&self.ended)
     }
 
+    /// Whether no entry is of an event that another replaces, which decoding refuses.
+    pub(crate) fn is_loadable(&self) -> bool {
+        !self.entries.keys().any(|by| self.replaced().contains(*by))
+    }
+
     fn insert(&mut self, by: Dot, removal: Removal) {
         self.note(&removal);
         self.entries.insert(by, removal);
@@ -380,7 +385,7 @@ impl RemovalLog {
             entries.push((by, Removal { removed, replaces: replaces.map(Box::new) }));
         }
         let log = Self::from_entries(SortedMap::from_sorted(entries));
-        if log.entries.keys().any(|by| log.replaced().contains(*by)) {
+        if !log.is_loadable() {
             return invalid("a removal is listed although another replaces it");
         }
         Ok(log)
@@ -495,7 +500,7 @@ impl Decode for RemovalLog {
             entries.push((by, decode_removal(r)?));
         }
         let log = Self::from_entries(SortedMap::from_sorted(entries));
-        if log.entries.keys().any(|by| log.replaced().contains(*by)) {
+        if !log.is_loadable() {
             return Err(r.invalid("a removal is listed although another replaces it"));
         }
         Ok(log)

@@ -44,6 +44,6 @@ impl<T: DotStore> Replica<T> {
 
     /// Joins a whole state. Unlike `merge`, this does not need the removal log of `other`.
     pub(crate) fn join_state(&mut self, other: &Self) {
-        self.join(&other.value, &other.seen, &RemovalLog::default(), other.clock);
+        self.join(other.sent(), &other.seen, &RemovalLog::default(), other.clock);
     }
 }

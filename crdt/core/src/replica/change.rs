@@ -35,7 +35,7 @@ const SHORT: u64 = 3;
 /// assert_eq!(b.value(), a.value());
 /// # Ok::<(), crdt::codec::DecodeError>(())
 /// ```
-#[derive(Clone, Default, PartialEq, Debug)]
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
 #[doc(alias = "Delta")]
 pub struct Change<T> {
     pub(super) events: DotRanges,
@@ -72,6 +72,9 @@ impl<T: DotStore> Change<T> {
     ///
     /// Overwriting one map entry that another replica wrote takes about 65 bytes, of which 32 are the two
     /// replica ids.
+    ///
+    /// The bytes do not describe the type, so only a program with exactly the same type may decode them. See
+    /// [`Replica::save_with_type`] for programs whose types differ.
     pub fn to_bytes(&self) -> Vec<u8>
     where
         T: Encode,
