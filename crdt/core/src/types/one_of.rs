@@ -244,7 +244,7 @@ impl<E: Variants + Encode> Encode for OneOf<E> {
         self.chosen.encode(w);
         let full = || self.variants.iter().filter(|variant| !variant.is_bottom());
         w.u64(full().count() as u64);
-        full().for_each(|variant| w.frame(|w| variant.encode(w)));
+        full().for_each(|variant| w.frame(|w| w.nested(|w| variant.encode(w))));
     }
 
     fn write_type_name(name: &mut TypeName) {
