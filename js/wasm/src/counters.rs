@@ -47,7 +47,7 @@ where
     T: DotStore + Encode + Decode,
 {
     let change = if bytes.starts_with(SNAPSHOT_MAGIC) {
-        let saved = Replica::<T>::load(bytes, ReplicaId::MIN);
+        let saved = Replica::<T>::load_without_type(bytes, ReplicaId::MIN);
         // A delta can begin with the same bytes by chance.
         saved
             .map(|saved| saved.delta_since(replica.seen().version()))
@@ -96,7 +96,7 @@ impl RawCounter {
 
     /// Replaces the state with a saved one.
     pub fn load(&mut self, bytes: &[u8]) -> Result<()> {
-        any_kind!(&mut self.state, replica => Replica::load(bytes, self.author).map(|saved| *replica = saved))
+        any_kind!(&mut self.state, replica => Replica::load_without_type(bytes, self.author).map(|saved| *replica = saved))
             .map_err(|cause| error(format_args!("cannot load the counter: {cause}")))
     }
 
