@@ -196,6 +196,19 @@ fn each_plain_assignment_is_refused_at_once_and_undone() {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "only debug builds check edits")]
+fn removing_a_new_member_from_a_copy_undoes_the_whole_edit() {
+    let before = filled(0, 0);
+    let mut a = before.clone();
+    let edit = |it: &mut Shelf, cx: &mut Cx| {
+        it.tags.insert(2, cx);
+        it.tags.clone().remove(&2, cx);
+    };
+    assert_eq!(unless_refused(|| a.update(0, edit)), None);
+    assert_eq!((a.value(), a.seen()), (before.value(), before.seen()));
+}
+
+#[test]
 fn a_harmless_assignment_is_allowed() {
     let mut a = filled(0, 0);
     let mut b = a.fork(id(1));

@@ -1,6 +1,7 @@
 //! Snapshots that record their type, between releases of an app.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 
 use crdt::codec::{Decode, DecodeError, Encode, Reader, from_bytes, seal, to_bytes};
 use crdt::counter::{BoundedCounter, GCounter, OrCounter, PnCounter};
@@ -208,17 +209,17 @@ fn a_value_is_saved_only_if_it_is_shallow_enough_to_load() {
     #[derive(Crdt, Clone, Default, PartialEq, Debug)]
     struct Folder {
         inner: OrMap<u8, Folder>,
-        note: LwwRegister<Vec<Box<u32>>>,
+        note: LwwRegister<Vec<Rc<u32>>>,
     }
 
     fn write(folder: &mut Folder, levels: usize, cx: &mut Cx) {
         match levels {
-            1 => folder.note.set(vec![Box::new(1)], cx),
+            1 => folder.note.set(vec![Rc::new(1)], cx),
             _ => folder.inner.update(0, cx, |inner, cx| write(inner, levels - 1, cx)),
         }
     }
 
-    // The list and the box take two levels.
+    // The list and the pointer take two levels.
     for (levels, fits) in [(Reader::MAX_DEPTH - 2, true), (Reader::MAX_DEPTH - 1, false)] {
         let mut replica: Replica<Folder> = Replica::new(id(0));
         replica.update(0, |folder, cx| write(folder, levels, cx));

@@ -183,7 +183,8 @@ impl<T: DotStore> Mirror<T> {
         let fragment = value.part(&DotRanges::of(span));
         let written = dots_of(&fragment);
         let removed = cx.removed();
-        if has_duplicates(&written) || !are_known(&removed, seen, span) {
+        let keeps_removed = written.iter().any(|dot| removed.contains(*dot));
+        if keeps_removed || has_duplicates(&written) || !are_known(&removed, seen, span) {
             return Verdict::Undone;
         }
         self.join(seen, &fragment, &CausalContext::of_edit(span, &removed));
