@@ -209,12 +209,7 @@ impl<O: PureOp> PoLog<O> {
 
     fn deliver(&mut self, new: Open<O>, past: &VersionVector) {
         self.clock.observe(new.stamp);
-        if !new.op.overrides_nothing() {
-            self.entries.drop_overridden(&new.op, past);
-        }
-        if !new.op.is_done_at_once() {
-            self.entries.insert(new);
-        }
+        self.entries.deliver(new, past);
     }
 }
 

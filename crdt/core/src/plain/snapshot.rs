@@ -16,7 +16,7 @@ use crate::traits::StateCrdt;
 /// The whole state of a [`Replica`] or a [`PoLog`], for a serde message or file.
 ///
 /// A replica itself serializes as its visible value, which cannot be merged. A snapshot holds the bytes of
-/// `save`, and writes them as base64 in a human-readable format.
+/// [`Replica::save_with_type`] or [`PoLog::save`], and writes them as base64 in a human-readable format.
 ///
 /// It has no author and cannot be edited, so deserializing never makes a second writer under one id. You name
 /// the author when you `load` it. That call also checks the bytes, so a relay can pass a snapshot on without
@@ -52,7 +52,7 @@ impl<R> Snapshot<R> {
 
 impl<T: DotStore + Encode> From<&Replica<T>> for Snapshot<Replica<T>> {
     fn from(replica: &Replica<T>) -> Self {
-        Snapshot::new(replica.save())
+        Snapshot::new(replica.save_with_type())
     }
 }
 

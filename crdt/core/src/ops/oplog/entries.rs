@@ -83,6 +83,10 @@ impl<O: PureOp> Entries<O> {
     /// Adds an operation whose event is not here yet.
     pub(super) fn insert(&mut self, open: Open<O>) {
         let slot = self.slot_for(&open.op);
+        self.insert_at(slot, open);
+    }
+
+    fn insert_at(&mut self, slot: Slot, open: Open<O>) {
         self.by_time.insert((open.stamp, open.dot), slot);
         self.histories[slot].insert(open);
     }
@@ -93,19 +97,33 @@ impl<O: PureOp> Entries<O> {
         slots.flat_map(|slot| self.histories[slot].overridden_by(newer, past)).collect()
     }
 
-    /// Drops what `newer` overrides, whose author had seen `past`.
-    pub(super) fn drop_overridden(&mut self, newer: &O, past: &VersionVector) {
-        let slots: SmallVec<[Slot; 1]> = self.matching(|old| old.compare_keys(newer)).collect();
-        for slot in slots {
-            let history = &mut self.histories[slot];
-            let stable_before = history.stable().len();
-            let last =
-                history.drop_overridden(newer, past, |stamp, dot| _ = self.by_time.remove(&(stamp, dot)));
-            self.stable -= stable_before - history.stable().len();
-            if let Some(last) = last {
-                self.release(slot, &last);
+    /// Drops what a new operation overrides, and keeps it unless it is done. Its author had seen `past`.
+    pub(super) fn deliver(&mut self, new: Open<O>, past: &VersionVector) {
+        if new.op.is_done_at_once() {
+            let slots: SmallVec<[Slot; 1]> = self.matching(|old| old.compare_keys(&new.op)).collect();
+            for slot in slots {
+                if let Some(last) = self.drop_overridden(slot, &new.op, past) {
+                    self.release(slot, &last);
+                }
             }
+            return;
         }
+        // An operation that stays has a single key, so one search finds both its place and what it overrides.
+        let slot = self.slot_for(&new.op);
+        self.drop_overridden(slot, &new.op, past);
+        self.insert_at(slot, new);
+    }
+
+    /// If nothing is left in the slot, returns one of the dropped operations.
+    fn drop_overridden(&mut self, slot: Slot, newer: &O, past: &VersionVector) -> Option<O> {
+        if newer.overrides_nothing() {
+            return None;
+        }
+        let history = &mut self.histories[slot];
+        let stable_before = history.stable().len();
+        let last = history.drop_overridden(newer, past, |stamp, dot| _ = self.by_time.remove(&(stamp, dot)));
+        self.stable -= stable_before - history.stable().len();
+        last
     }
 
     /// Compacts the operations that are stable and earlier than all unstable ones. Only their keys are visited.
@@ -144,15 +162,15 @@ impl<O: PureOp> Entries<O> {
 
     /// The slot for the key of an operation. The caller must fill a new one.
     fn slot_for(&mut self, op: &O) -> Slot {
-        let locate = |old: &O| old.compare_keys(op);
-        if let Some(slot) = self.matching(locate).next() {
-            return slot;
-        }
-        let slot = self.free.pop().unwrap_or(self.histories.len());
+        let spare = self.free.last().copied().unwrap_or(self.histories.len());
+        let slot = self
+            .by_key
+            .find_or_insert(spare, |other| self.histories[other].locate(|old| old.compare_keys(op)));
         if slot == self.histories.len() {
             self.histories.push(History::Empty);
+        } else if slot == spare {
+            self.free.pop();
         }
-        self.by_key.insert(slot, |other| self.histories[other].locate(locate));
         slot
     }
 

@@ -33,10 +33,11 @@ impl<T: Copy + PartialEq> SortedList<T> {
         copied(self.items.after_gap(from)).take_while(move |item| compare(*item).is_eq())
     }
 
-    /// Inserts an item before those that are not less.
-    pub(crate) fn insert(&mut self, item: T, compare: impl Fn(T) -> Ordering) {
+    /// Returns the first item for which `compare` returns `Equal`. If there is none, it inserts `new` and returns that.
+    pub(crate) fn find_or_insert(&mut self, new: T, compare: impl Fn(T) -> Ordering) -> T {
         let gap = self.gap_before(&compare);
-        self.items.insert(gap, item);
+        let next = self.items.after(gap).map(|at| *self.items.get(at));
+        next.filter(|item| compare(*item).is_eq()).unwrap_or_else(|| *self.items.insert(gap, new))
     }
 
     /// Removes an item, for which `compare` should return `Equal`.
