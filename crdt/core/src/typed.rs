@@ -170,7 +170,7 @@ impl<O: PureOp + Encode + Decode + Send + 'static> State for PoLog<O> {
     type Received = Vec<Tagged<Option<O>>>;
 
     fn description() -> Description {
-        TypeName::describe(|name| name.generic("PoLog", &[O::write_type_name]))
+        PoLog::<O>::description()
     }
 
     fn empty() -> Self {

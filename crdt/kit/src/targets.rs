@@ -312,11 +312,11 @@ fn replica<T: DotStore + Encode + Decode>(bytes: &[u8]) {
         }
     }
     let _ = Replica::<T>::load(bytes, id(1));
-    for format in [1, 2] {
+    for format in [1, 2, 3] {
         let sealed = crdt::codec::seal(b"CRDR", format, bytes);
         if let Ok(replica) = Replica::<T>::load(&sealed, id(1)) {
             let saved = replica.save();
-            assert!(format == 1 || saved == sealed, "a replica must have only one encoding");
+            assert!(format != 2 || saved == sealed, "a replica must have only one encoding");
             let again = Replica::<T>::load(&saved, id(1));
             assert_eq!(again.as_ref().map(Replica::value), Ok(replica.value()), "a snapshot must load");
         }

@@ -10,6 +10,7 @@ use crdt::flag::DwFlag;
 use crdt::log::Log;
 use crdt::map::{LwwMap, OrMap};
 use crdt::one_of::OneOf;
+use crdt::oplog::{AwSetOp, LwwMapOp, PoLog};
 use crdt::register::{LwwRegister, MvRegister};
 use crdt::replica::Replica;
 use crdt::set::{AwSet, RwSet};
@@ -202,6 +203,29 @@ fn frozen_snapshots_are_still_written_and_read() {
     set.update(1_000, |set, cx| set.insert(21, cx));
     assert_eq!(set.save_with_type(), frozen);
     assert_eq!(Replica::load(frozen, id(0)), Ok(set));
+}
+
+#[test]
+fn a_log_loads_after_a_variant_was_added_but_as_no_other_type() {
+    type Moods<M> = PoLog<LwwMapOp<u32, M>>;
+    let mut old: Moods<first::Mood> = PoLog::new(id(0), 0);
+    old.apply(1_000, LwwMapOp::Put(1, first::Mood::Calm));
+    old.compact(&old.version().clone());
+    old.apply(2_000, LwwMapOp::Put(2, first::Mood::Calm));
+    let frozen = include_bytes!("../golden/log-of-operations-2.bin");
+    assert_eq!(old.save_with_type(), frozen);
+    assert_eq!(PoLog::load_with_type(frozen, id(0), 0).as_ref(), Ok(&old));
+    assert_eq!(PoLog::load_with_type(&old.save(), id(0), 0).as_ref(), Ok(&old));
+    assert!(Moods::<first::Mood>::load(frozen, id(0), 0).unwrap_err().to_string().contains("load_with_type"));
+
+    let mut new = Moods::<second::Mood>::load_with_type(frozen, id(1), 0).unwrap();
+    assert_eq!([new.get(&1), new.get(&2)], [Some(second::Mood::Calm), Some(second::Mood::Calm)]);
+    new.apply(3_000, LwwMapOp::Put(3, second::Mood::Wild));
+    assert!(Moods::<first::Mood>::load_with_type(&new.save_with_type(), id(2), 0).is_err());
+
+    let mut numbers = PoLog::new(id(0), 0);
+    numbers.apply(1_000, AwSetOp::Insert(21_u32));
+    assert!(PoLog::<AwSetOp<i32>>::load_with_type(&numbers.save_with_type(), id(0), 0).is_err());
 }
 
 #[test]

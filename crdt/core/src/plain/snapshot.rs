@@ -16,7 +16,7 @@ use crate::traits::StateCrdt;
 /// The whole state of a [`Replica`] or a [`PoLog`], for a serde message or file.
 ///
 /// A replica itself serializes as its visible value, which cannot be merged. A snapshot holds the bytes of
-/// [`Replica::save_with_type`] or [`PoLog::save`], and writes them as base64 in a human-readable format.
+/// `save_with_type`, and writes them as base64 in a human-readable format.
 ///
 /// It has no author and cannot be edited, so deserializing never makes a second writer under one id. You name
 /// the author when you `load` it. That call also checks the bytes, so a relay can pass a snapshot on without
@@ -81,7 +81,7 @@ impl<T: DotStore + Encode + Decode> Snapshot<Replica<T>> {
 /// Leaves out the operations that are waiting for dependencies, as [`PoLog::save`] does.
 impl<O: PureOp + Encode> From<&PoLog<O>> for Snapshot<PoLog<O>> {
     fn from(log: &PoLog<O>) -> Self {
-        Snapshot::new(log.save())
+        Snapshot::new(log.save_with_type())
     }
 }
 
@@ -90,9 +90,9 @@ impl<O: PureOp + Encode + Decode> Snapshot<PoLog<O>> {
     /// At most `limit` operations can wait for dependencies.
     ///
     /// # Errors
-    /// See [`PoLog::load`].
+    /// See [`PoLog::load_with_type`].
     pub fn load(&self, author: ReplicaId, limit: usize) -> Result<PoLog<O>, DecodeError> {
-        PoLog::load(&self.bytes, author, limit)
+        PoLog::load_with_type(&self.bytes, author, limit)
     }
 }
 

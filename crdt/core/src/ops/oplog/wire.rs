@@ -10,8 +10,8 @@ use super::{
 };
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, Decoded, Encode, Layout, Reader, TypeName, Writer, read_compact, read_in,
-    seal_compact, to_framed_bytes, unseal,
+    Decode, DecodeError, Decoded, Description, Encode, Layout, Reader, TypeName, Writer, read_compact,
+    read_described, read_in, seal, seal_compact, to_described_bytes, to_framed_bytes, unseal,
 };
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
@@ -90,12 +90,17 @@ of_kinds! {
 
 const MAGIC: &[u8; 4] = b"CRDO";
 const FORMAT: u8 = 1;
+/// A description of the type, and then the same content.
+const DESCRIBED: u8 = 2;
 
 impl<O: PureOp> PoLog<O> {
     /// Serializes the log as a snapshot, which consists of a header, the state and a checksum.
     ///
     /// Operations that are waiting for dependencies are not saved. Replicas that are still allowed to send
     /// them will send them again.
+    ///
+    /// Only exactly the same type may load the snapshot. For a file that a later release of your app will read, use
+    /// [`save_with_type`](Self::save_with_type).
     ///
     /// ```
     /// use crdt::oplog::{AwSetOp, PoLog};
@@ -113,6 +118,45 @@ impl<O: PureOp> PoLog<O> {
         seal_compact(*MAGIC, FORMAT, &State(self))
     }
 
+    /// Like [`save`](Self::save), but also records the type of the operations. The rules for loading it as another type
+    /// are those of [`Replica::save_with_type`](crate::replica::Replica::save_with_type).
+    ///
+    /// Load it with [`load_with_type`](Self::load_with_type).
+    pub fn save_with_type(&self) -> Vec<u8>
+    where
+        O: Encode,
+    {
+        seal(MAGIC, DESCRIBED, &to_described_bytes(&Self::description(), &State(self)))
+    }
+
+    /// Like [`load`](Self::load), but also for what [`save_with_type`](Self::save_with_type) wrote. It is a call of its
+    /// own because it needs `Encode`, which names the type.
+    ///
+    /// # Errors
+    /// As [`load`](Self::load), and if the recorded type conflicts with `O`, or the log uses a variant that `O` lacks.
+    pub fn load_with_type(bytes: &[u8], author: ReplicaId, limit: usize) -> Result<Self, DecodeError>
+    where
+        O: Encode + Decode,
+    {
+        let (format, content) = unseal(MAGIC, FORMAT..=DESCRIBED, bytes)?;
+        if format == FORMAT {
+            return Self::load(bytes, author, limit);
+        }
+        let log = read_described(&Self::description(), content, Self::decode_state)?;
+        Ok(log.writing_as(author, limit))
+    }
+
+    pub(crate) fn description() -> Description
+    where
+        O: Encode,
+    {
+        TypeName::describe(|name| name.generic("PoLog", &[O::write_type_name]))
+    }
+
+    fn writing_as(self, author: ReplicaId, limit: usize) -> Self {
+        PoLog { author, buffer: CausalBuffer::after(self.version().clone(), limit), ..self }
+    }
+
     /// Loads a snapshot written by [`save`](Self::save).
     ///
     /// The replica writes as `author`, which must be a new id unless this is the only copy of the log. At
@@ -124,8 +168,14 @@ impl<O: PureOp> PoLog<O> {
     where
         O: Decode,
     {
+        if unseal(MAGIC, DESCRIBED..=DESCRIBED, bytes).is_ok() {
+            return Err(DecodeError::Invalid {
+                at: 0,
+                what: "this log records its type; call `load_with_type`",
+            });
+        }
         let log = Self::load_in(bytes, &Layout::Positional)?.value;
-        Ok(PoLog { author, buffer: CausalBuffer::after(log.version().clone(), limit), ..log })
+        Ok(log.writing_as(author, limit))
     }
 
     /// Like [`save`](Self::save). The framed form has no header or checksum.
