@@ -24,6 +24,7 @@
 
 mod collections;
 mod compact;
+mod depth;
 mod described;
 mod description;
 mod float;
@@ -45,6 +46,7 @@ use crate::util::sort::LeanSort;
 use crate::util::sorted::SortedMap;
 
 use compact::Previous;
+pub(crate) use depth::WithinDepth;
 pub(crate) use described::{read_described, to_described_bytes};
 #[doc(hidden)]
 pub use description::{DerivedKind, Description};

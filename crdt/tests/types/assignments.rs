@@ -119,7 +119,11 @@ proptest! {
                     b.apply(&change);
                     prop_assert_eq!((a.value(), b.value()), (&said, &said));
                 }
-                None => prop_assert!(edit.iter().any(|(kind, _)| *kind >= PROPER)),
+                None => {
+                    prop_assert!(edit.iter().any(|(kind, _)| *kind >= PROPER));
+                    // There is no change to send, so none of the edit may stay.
+                    prop_assert_eq!((a.value(), a.seen()), (b.value(), b.seen()));
+                }
             }
             assert_sound(&a, &mut b);
             // A removal from elsewhere needs the index to be right.

@@ -232,3 +232,32 @@ fn clear_keeps_concurrent_edits_and_bounded_counters() {
     assert_loop(&a.value().tags, &[&2]);
     assert_eq!(a.value().stock[&7].get(), 3);
 }
+
+#[test]
+fn retain_removes_in_the_ordinary_way() {
+    type All = ((RwSet<u8>, LwwSet<u8>), (LwwMap<u8, u8>, (TwoPhaseSet<u8>, (AwSet<u8>, OrMap<u8, EwFlag>))));
+    let insert = |((rw, lww), (map, (once, (aw, flags)))): &mut All, cx: &mut Cx| {
+        for n in [1, 2] {
+            rw.insert(n, cx);
+            lww.insert(n, cx);
+            map.put(n, n, cx);
+            once.insert(n, cx);
+            aw.insert(n, cx);
+            flags.update(n, cx, EwFlag::enable);
+        }
+    };
+    let [mut a, mut b] = [1, 2].map(|n| Replica::<All>::new(id(n)));
+    a.update(1_000, insert);
+    a.update(3_000, |((rw, lww), (map, (once, (aw, flags)))), cx| {
+        rw.retain(|n| *n == 1, cx);
+        lww.retain(|n| *n == 1, cx);
+        map.retain(|n, _| *n == 1, cx);
+        once.retain(|n| *n == 1, cx);
+        aw.retain(|n| *n == 1, cx);
+        flags.retain(|n, _| *n == 1, cx);
+        assert_eq!((aw.len(), flags.len()), (1, 1));
+    });
+    a.apply(&b.edit(2_000, insert));
+    let ((rw, lww), (map, (once, (aw, flags)))) = a.value();
+    assert_eq!([rw.len(), lww.len(), map.len(), once.len(), aw.len(), flags.len()], [1, 1, 1, 1, 2, 2]);
+}

@@ -255,3 +255,21 @@ fn a_value_is_saved_only_if_it_is_shallow_enough_to_load() {
         }
     }
 }
+
+#[test]
+fn a_log_is_saved_only_if_it_is_shallow_enough_to_load() {
+    #[derive(Encode, Decode, Clone, PartialEq, Debug)]
+    struct Nested(Vec<Nested>);
+    for (depth, is_saved) in [(10, true), (300, false)] {
+        let mut log = PoLog::new(id(0), 0);
+        log.apply(
+            0,
+            LwwMapOp::Put(0_u8, (0..depth).fold(Nested(Vec::new()), |inner, _| Nested(vec![inner]))),
+        );
+        for save in [PoLog::save, PoLog::save_with_type] {
+            let saved = catch_unwind(AssertUnwindSafe(|| save(&log))).ok();
+            let loaded = saved.map(|bytes| PoLog::load_with_type(&bytes, id(0), 0).unwrap());
+            assert_eq!(loaded.as_ref(), is_saved.then_some(&log));
+        }
+    }
+}

@@ -114,7 +114,7 @@ fn operations_and_spans_have_the_documented_forms() {
     tagged.stamp = Hlc::from_bits(5);
     assert_eq!(
         json(&tagged),
-        r#"{"dot":{"replica":"A","seq":2},"past":{"A":1},"stamp":5,"op":{"Update":[1,{"Remove":9}]}}"#
+        r#"{"dot":{"replica":"A","seq":2},"past":{"A":1},"stamp":"5","op":{"Update":[1,{"Remove":9}]}}"#
     );
     assert_eq!(postcard(&tagged.op), [0, 1, 1, 9]);
     assert_eq!(json(&Span { replica: A, after: 0, to: 3 }), r#"{"replica":"A","after":0,"to":3}"#);

@@ -98,6 +98,11 @@ impl<O: PureOp> PoLog<O> {
         PoLog { author, clock: Hlc::ZERO, buffer, entries: Entries::new(), unread: VersionVector::new() }
     }
 
+    /// Returns the id under which this replica writes.
+    pub fn author(&self) -> ReplicaId {
+        self.author
+    }
+
     /// Returns the version of the operations that have been applied.
     pub fn version(&self) -> &VersionVector {
         self.buffer.seen()

@@ -15,8 +15,44 @@ use crate::ops::{causal, oplog};
 struct Tagged<O> {
     dot: Dot,
     past: VersionVector,
+    #[serde(with = "stamp")]
     stamp: Hlc,
     op: O,
+}
+
+/// JavaScript rounds a number of this size, after which replicas would order the operations differently. A
+/// human-readable format therefore gets its digits as a string.
+mod stamp {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+    use crate::hlc::Hlc;
+
+    pub(super) fn serialize<Out: Serializer>(stamp: &Hlc, out: Out) -> Result<Out::Ok, Out::Error> {
+        if out.is_human_readable() { out.collect_str(&stamp.to_bits()) } else { stamp.serialize(out) }
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Hlc, D::Error> {
+        if from.is_human_readable() { from.deserialize_any(Digits) } else { Hlc::deserialize(from) }
+    }
+
+    struct Digits;
+
+    impl de::Visitor<'_> for Digits {
+        type Value = Hlc;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a timestamp as a string of digits")
+        }
+
+        fn visit_str<E: de::Error>(self, digits: &str) -> Result<Hlc, E> {
+            digits.parse().map(Hlc::from_bits).map_err(E::custom)
+        }
+
+        /// Inside a tagged enum, serde presents a binary format as human-readable.
+        fn visit_u64<E: de::Error>(self, bits: u64) -> Result<Hlc, E> {
+            Ok(Hlc::from_bits(bits))
+        }
+    }
 }
 
 impl<O: Serialize> Serialize for causal::Tagged<O> {

@@ -24,9 +24,7 @@ const LOOKUPS: usize = 16;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
     Sound,
-    /// An assignment was undone. The events of the edit stand.
-    Repaired,
-    /// The events of the edit were tainted by an assignment, so all of it was undone.
+    /// An assignment was found. The whole edit was undone too, because its caller gets no change to send.
     Undone,
 }
 
@@ -187,14 +185,20 @@ impl<T: DotStore> Mirror<T> {
         if keeps_removed || has_duplicates(&written) || !are_known(&removed, seen, span) {
             return Verdict::Undone;
         }
-        self.join(seen, &fragment, &CausalContext::of_edit(span, &removed));
         // A map does not index the dots that were assigned to an entry, and would miss their removal.
         let is_found = |dot: &Dot| !value.part(&DotRanges::of((*dot).into())).is_bottom();
         if written.len() > 1 && !written.iter().take(LOOKUPS).all(is_found) {
-            return Verdict::Repaired;
+            return Verdict::Undone;
         }
+        // A join cannot be taken back, so a copy is kept for as long as the comparison may fail.
         let is_due = spend(&mut self.budget, self.dots);
-        self.compare_if(is_due, value)
+        let before = is_due.then(|| (self.value.clone(), self.dots));
+        self.join(seen, &fragment, &CausalContext::of_edit(span, &removed));
+        let verdict = self.compare_if(is_due, value);
+        if let Some(before) = before.filter(|_| verdict == Verdict::Undone) {
+            (self.value, self.dots) = before;
+        }
+        verdict
     }
 
     fn compare_if(&mut self, is_due: bool, value: &T) -> Verdict {
@@ -204,7 +208,7 @@ impl<T: DotStore> Mirror<T> {
         // Counted anew, because the join of a user's store may not note its changes.
         self.dots = 0;
         self.value.for_each_dot(&mut |_| self.dots += 1);
-        if self.differs_from(value) { Verdict::Repaired } else { Verdict::Sound }
+        if self.differs_from(value) { Verdict::Undone } else { Verdict::Sound }
     }
 
     fn differs_from(&self, value: &T) -> bool {

@@ -33,7 +33,8 @@ pub(super) fn assert_no_assignment(is_sound: bool) {
     debug_assert!(
         is_sound,
         "an edit of this replica assigned, swapped or took a CRDT, or edited a copy of one, which other replicas \
-         cannot follow; that was undone. Change a CRDT in place, through its methods that take `cx`: call \
+         cannot follow. It may have been an earlier edit if the value is large. \
+         The assignment and the current edit were undone. Change a CRDT in place, through its methods that take `cx`: call \
          `clear(cx)` to empty it, insert the contents one by one to copy it, and use `Replica::merge` to take in \
          another replica"
     );

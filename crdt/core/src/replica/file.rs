@@ -8,8 +8,8 @@ use super::{Replica, check_effects};
 use crate::clock::context::CausalContext;
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, Decoded, DuplicateCheck, Encode, Layout, Reader, TypeName, Writer, read_compact,
-    read_described, read_in, seal, seal_compact, to_described_bytes, to_framed_bytes, unseal,
+    Decode, DecodeError, Decoded, DuplicateCheck, Encode, Layout, Reader, TypeName, WithinDepth, Writer,
+    read_compact, read_described, read_in, seal, seal_compact, to_described_bytes, to_framed_bytes, unseal,
 };
 use crate::dots::{DotStore, RemovalLog};
 use crate::hlc::Hlc;
@@ -130,7 +130,7 @@ impl<T: DotStore> Replica<T> {
 
     /// Returns what a snapshot holds, after the checks that loading it will make. A panic is better than a file that
     /// replaces a good one and never opens.
-    fn checked_state(&self) -> WithinDepth<'_, T> {
+    fn checked_state(&self) -> WithinDepth<State<'_, T>> {
         assert_no_assignment(!self.audit.finds_assignment(&self.value));
         assert!(
             self.check_events().is_ok() && self.removals.is_loadable(),
@@ -194,19 +194,6 @@ impl<T: Encode> Encode for State<'_, T> {
         self.0.removals.encode(w);
         self.0.forgotten.encode(w);
         self.0.audit.shown(&self.0.value).encode(w);
-    }
-}
-
-/// Encodes a [`State`], and panics if it nests deeper than a reader allows.
-struct WithinDepth<'a, T>(State<'a, T>);
-
-impl<T: Encode> Encode for WithinDepth<'_, T> {
-    fn encode(&self, w: &mut Writer) {
-        self.0.encode(w);
-        assert!(
-            !w.is_too_deep(),
-            "this replica would not load again: its value nests deeper than `Reader::MAX_DEPTH`"
-        );
     }
 }
 

@@ -9,7 +9,7 @@ use super::PureOp;
 use super::set::inserted_without_removed;
 
 /// An operation that inserts a member into a grow-only set.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Insert<E>(pub E);
 
 impl<E> Insert<E> {
@@ -46,7 +46,7 @@ impl<E: Ord + Clone + Debug> PureOp for Insert<E> {
 }
 
 /// An operation on a two-phase set, in which removal is permanent.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum TwoPhaseOp<E> {
     /// Inserts a member, unless it has ever been removed.
     Insert(E),
@@ -104,7 +104,7 @@ impl<E: Ord + Clone + Debug> PureOp for TwoPhaseOp<E> {
 }
 
 /// A write to a register that keeps the greatest value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct MaxWrite<T>(pub T);
 
 impl<T: Ord + Clone + Debug> PureOp for MaxWrite<T> {
@@ -135,7 +135,7 @@ impl<T: Ord + Clone + Debug> PureOp for MaxWrite<T> {
 }
 
 /// A write to a register that keeps the least value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct MinWrite<T>(pub T);
 
 impl<T: Ord + Clone + Debug> PureOp for MinWrite<T> {

@@ -8,7 +8,7 @@ use core::fmt::Debug;
 use super::PureOp;
 
 /// An operation on a last-writer-wins set. For each member, the operation with the latest timestamp wins.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum LwwSetOp<E> {
     /// Inserts a member.
     Insert(E),
@@ -60,7 +60,7 @@ impl<E: Ord + Clone + Debug> PureOp for LwwSetOp<E> {
 }
 
 /// An operation on a last-writer-wins map. For each key, the operation with the latest timestamp wins.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum LwwMapOp<K, T> {
     /// Sets the value of a key.
     Put(K, T),
@@ -125,7 +125,7 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> PureOp for LwwMapOp<K
 /// assert_eq!(b.value()["tags"], ["y"].into()); // the concurrent insertion survives
 /// # Ok::<(), crdt::causal::ReceiveError>(())
 /// ```
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum MapOp<K, O> {
     /// Applies an operation to the value of a key.
     Update(K, O),

@@ -8,7 +8,7 @@ use core::fmt::Debug;
 use super::PureOp;
 
 /// An operation on an add-wins set.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum AwSetOp<E> {
     /// Inserts a member.
     Insert(E),
@@ -70,7 +70,7 @@ impl<E: Ord + Clone + Debug> PureOp for AwSetOp<E> {
 }
 
 /// An operation on a remove-wins set.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum RwSetOp<E> {
     /// Inserts a member, overriding the removals that the author had seen.
     Insert(E),

@@ -7,7 +7,7 @@ use core::fmt::Debug;
 use super::PureOp;
 
 /// An operation that adds to a counter.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Add(pub i64);
 
 impl PureOp for Add {
@@ -53,7 +53,7 @@ fn within_i64(n: i128) -> i64 {
 }
 
 /// An operation on an enable-wins flag.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum EwFlagOp {
     /// Enables the flag.
     Enable,
@@ -87,7 +87,7 @@ impl PureOp for EwFlagOp {
 }
 
 /// An operation on a disable-wins flag.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum DwFlagOp {
     /// Enables the flag, overriding the disables that the author had seen.
     Enable,
@@ -126,7 +126,7 @@ impl PureOp for DwFlagOp {
 }
 
 /// A write to a last-writer-wins register.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct LwwWrite<T>(pub T);
 
 impl<T: Clone + PartialEq + Debug> PureOp for LwwWrite<T> {
@@ -153,7 +153,7 @@ impl<T: Clone + PartialEq + Debug> PureOp for LwwWrite<T> {
 }
 
 /// A write to a multi-value register, which keeps all concurrent values.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct MvWrite<T>(pub T);
 
 impl<T: Clone + PartialEq + Debug> PureOp for MvWrite<T> {
@@ -176,7 +176,7 @@ impl<T: Clone + PartialEq + Debug> PureOp for MvWrite<T> {
 }
 
 /// An operation that appends an entry to a log.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Append<T>(pub T);
 
 impl<T: Clone + PartialEq + Debug> PureOp for Append<T> {

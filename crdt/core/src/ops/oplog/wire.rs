@@ -10,8 +10,8 @@ use super::{
 };
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, Decoded, Description, Encode, Layout, Reader, TypeName, Writer, read_compact,
-    read_described, read_in, seal, seal_compact, to_described_bytes, to_framed_bytes, unseal,
+    Decode, DecodeError, Decoded, Description, Encode, Layout, Reader, TypeName, WithinDepth, Writer,
+    read_compact, read_described, read_in, seal, seal_compact, to_described_bytes, to_framed_bytes, unseal,
 };
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId};
@@ -111,22 +111,28 @@ impl<O: PureOp> PoLog<O> {
     /// assert_eq!((copy.value(), copy.version()), (tags.value(), tags.version()));
     /// # Ok::<(), crdt::codec::DecodeError>(())
     /// ```
+    ///
+    /// # Panics
+    /// If an operation nests deeper than [`Reader::MAX_DEPTH`], so that the snapshot could not be loaded.
     pub fn save(&self) -> Vec<u8>
     where
         O: Encode,
     {
-        seal_compact(*MAGIC, FORMAT, &State(self))
+        seal_compact(*MAGIC, FORMAT, &WithinDepth(State(self)))
     }
 
     /// Like [`save`](Self::save), but also records the type of the operations. The rules for loading it as another type
     /// are those of [`Replica::save_with_type`](crate::replica::Replica::save_with_type).
     ///
     /// Load it with [`load_with_type`](Self::load_with_type).
+    ///
+    /// # Panics
+    /// As [`save`](Self::save).
     pub fn save_with_type(&self) -> Vec<u8>
     where
         O: Encode,
     {
-        seal(MAGIC, DESCRIBED, &to_described_bytes(&Self::description(), &State(self)))
+        seal(MAGIC, DESCRIBED, &to_described_bytes(&Self::description(), &WithinDepth(State(self))))
     }
 
     /// Like [`load`](Self::load), but also for what [`save_with_type`](Self::save_with_type) wrote. It is a call of its
@@ -183,7 +189,11 @@ impl<O: PureOp> PoLog<O> {
     where
         O: Encode,
     {
-        if *layout == Layout::Framed { to_framed_bytes(&State(self)) } else { self.save() }
+        if *layout == Layout::Framed {
+            to_framed_bytes(&State(self))
+        } else {
+            seal_compact(*MAGIC, FORMAT, &State(self))
+        }
     }
 
     /// Reads what [`save_in`](Self::save_in) wrote. The log has no author, and no room for waiting operations.

@@ -1,6 +1,7 @@
 //! The last-writer-wins map of plain values.
 
 use alloc::borrow::{Borrow, ToOwned};
+use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::ops::Index;
 
@@ -116,8 +117,19 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
         self.iter().map(|(_, value)| value)
     }
 
+    /// Calls [`remove`](Self::remove) for each entry that `keep` does not accept.
+    pub fn retain(&mut self, mut keep: impl FnMut(&K, &T) -> bool, cx: &mut Cx) {
+        let unwanted = self.iter().filter(|(key, value)| !keep(key, value));
+        let unwanted = Vec::from_iter(unwanted.map(|(key, _)| key.clone()));
+        for key in &unwanted {
+            self.remove(key, cx);
+        }
+    }
+
     /// Removes all keys and tombstones. Unlike [`remove`](Self::remove), it loses to every concurrent write,
     /// whatever the timestamps.
+    ///
+    /// A write that a dropped one had beaten can appear. To avoid that, use [`retain`](Self::retain).
     pub fn clear(&mut self, cx: &mut Cx) {
         DotStore::clear(self, cx);
     }

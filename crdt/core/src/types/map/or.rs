@@ -2,6 +2,7 @@
 
 use alloc::borrow::{Borrow, ToOwned};
 
+use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::ops::Index;
 
@@ -125,6 +126,15 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     /// Iterates over the values in key order.
     pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> + ExactSizeIterator {
         self.iter().map(|(_, value)| value)
+    }
+
+    /// Calls [`remove`](Self::remove) for each entry that `keep` does not accept.
+    pub fn retain(&mut self, mut keep: impl FnMut(&K, &V) -> bool, cx: &mut Cx) {
+        let unwanted = self.iter().filter(|(key, value)| !keep(key, value));
+        let unwanted = Vec::from_iter(unwanted.map(|(key, _)| key.clone()));
+        for key in &unwanted {
+            self.remove(key, cx);
+        }
     }
 
     /// Removes all keys and everything nested under them. Concurrent updates are not affected.

@@ -41,7 +41,7 @@ macro_rules! extreme {
                 self.0.iter()
             }
 
-            /// Empties the register. Concurrent writes are not affected.
+            /// Empties the register. A concurrent write remains if it has changed its writer's value.
             pub fn clear(&mut self, cx: &mut Cx) {
                 DotStore::clear(self, cx);
             }

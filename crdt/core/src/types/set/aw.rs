@@ -1,6 +1,7 @@
 //! The add-wins set, also called the observed-remove set.
 
 use alloc::borrow::{Borrow, ToOwned};
+use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
@@ -62,6 +63,14 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
     /// Like [`remove`](Self::remove), but takes any borrowed form of the member, such as a `&str`.
     pub fn remove_borrowed<Q: ToOwned<Owned = E> + ?Sized>(&mut self, member: &Q, cx: &mut Cx) -> bool {
         self.remove(&member.to_owned(), cx)
+    }
+
+    /// Calls [`remove`](Self::remove) for each member that `keep` does not accept.
+    pub fn retain(&mut self, mut keep: impl FnMut(&E) -> bool, cx: &mut Cx) {
+        let unwanted = Vec::from_iter(self.iter().filter(|member| !keep(member)).cloned());
+        for member in &unwanted {
+            self.remove(member, cx);
+        }
     }
 
     /// Removes all members. Concurrent insertions are not affected.

@@ -52,7 +52,7 @@ impl<E: Ord + Clone + Debug> GSet<E> {
         new
     }
 
-    /// Resets the set, as removing its key from a map does. Concurrent insertions are not affected.
+    /// Resets the set, as removing its key from a map does. Concurrent insertions of other members remain.
     ///
     /// This is the only edit that makes the set shrink. Do not use it if other code relies on members staying.
     pub fn clear(&mut self, cx: &mut Cx) {

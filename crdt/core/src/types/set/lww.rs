@@ -1,6 +1,7 @@
 //! The last-writer-wins set.
 
 use alloc::borrow::{Borrow, ToOwned};
+use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
@@ -69,8 +70,18 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
         self.remove(&member.to_owned(), cx)
     }
 
+    /// Calls [`remove`](Self::remove) for each member that `keep` does not accept.
+    pub fn retain(&mut self, mut keep: impl FnMut(&E) -> bool, cx: &mut Cx) {
+        let unwanted = Vec::from_iter(self.iter().filter(|member| !keep(member)).cloned());
+        for member in &unwanted {
+            self.remove(member, cx);
+        }
+    }
+
     /// Removes all members and tombstones. Unlike [`remove`](Self::remove), it loses to every concurrent
     /// insertion, whatever the timestamps.
+    ///
+    /// An insertion that a dropped tombstone had beaten can appear. To avoid that, use [`retain`](Self::retain).
     pub fn clear(&mut self, cx: &mut Cx) {
         DotStore::clear(self, cx);
     }

@@ -1,6 +1,7 @@
 //! The two-phase set, in which removal is permanent.
 
 use alloc::borrow::{Borrow, ToOwned};
+use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
@@ -73,7 +74,15 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
         self.remove(&member.to_owned(), cx)
     }
 
-    /// Resets the set, as removing its key from a map does. Concurrent edits are not affected.
+    /// Calls [`remove`](Self::remove) for each member that `keep` does not accept.
+    pub fn retain(&mut self, mut keep: impl FnMut(&E) -> bool, cx: &mut Cx) {
+        let unwanted = Vec::from_iter(self.iter().filter(|member| !keep(member)).cloned());
+        for member in &unwanted {
+            self.remove(member, cx);
+        }
+    }
+
+    /// Resets the set, as removing its key from a map does. Concurrent edits remain if they have changed anything.
     ///
     /// The tombstones are dropped too, so removed members can be inserted again. To remove the members
     /// permanently, [`remove`](Self::remove) each of them.
