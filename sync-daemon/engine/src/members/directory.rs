@@ -65,6 +65,8 @@ pub(crate) struct Directory {
     own_id: Option<String>,
     /// Whether the table is replicated.
     is_mesh: bool,
+    /// Whether this daemon knows by itself that its token lets it be a full member, or needs none.
+    has_full_rights: bool,
     /// What this daemon would offer, or why it has nothing to offer. It is `None` until the mesh has started.
     offer: Option<Result<Offered, String>>,
     standing: Option<Standing>,
@@ -86,6 +88,7 @@ impl Directory {
             own,
             own_id: None,
             is_mesh,
+            has_full_rights: false,
             offer: None,
             standing: None,
             table: Table::default(),
@@ -103,8 +106,9 @@ impl Directory {
         self.own.token_id = token_id;
     }
 
-    /// The user that this daemon's token names. A seed may dial nobody who would tell it.
-    pub(crate) fn set_user(&mut self, user: Option<String>) {
+    /// What this daemon makes of its own token. A seed may dial nobody who would tell it.
+    pub(crate) fn set_own_rights(&mut self, are_full: bool, user: Option<String>) {
+        self.has_full_rights = are_full;
         self.own.user = user;
     }
 

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::{Connector, Peers};
-use crate::access::identity::Identity;
+use crate::access::identity::{Identity, is_full_member};
 use crate::members::{Daemon, Directory, Failure, Members, Offered};
 use crate::neighbours::Neighbour;
 use crate::net::address::Target;
@@ -74,9 +74,10 @@ pub(crate) fn spawn(peers: &Peers, members: &Members, config: &Config, tasks: &T
             "this daemon needs an access token to dial the other members of the mesh, and to be dialed"
         );
     }
+    members.change(|directory| directory.set_own_rights(!driver.requires_tokens(), None));
     // This puts the daemon's own row into the table before anybody can ask for it.
     driver.poll();
-    tasks.spawn(Arc::clone(&driver).find_own_user());
+    tasks.spawn(Arc::clone(&driver).check_own_token());
 
     let neighbours = peers.0.lanes.neighbours();
     let answering = Arc::clone(&driver);
@@ -150,7 +151,7 @@ impl Driver {
                 neighbour.disconnect(HAS_NEW_TOKEN);
             }
         }
-        tokio::spawn(Arc::clone(self).find_own_user());
+        tokio::spawn(Arc::clone(self).check_own_token());
     }
 
     fn note_learned_link(&self, neighbour: &Neighbour) {
@@ -160,12 +161,13 @@ impl Driver {
         links.insert(neighbour.link());
     }
 
-    async fn find_own_user(self: Arc<Self>) {
+    async fn check_own_token(self: Arc<Self>) {
         let verifier = self.connector().handshake.verifier.clone().filter(|_| self.requires_tokens());
         let Some((verifier, token)) = verifier.zip(self.peers.dialer().token()) else { return };
         // If the token is refused, the other members report that when they dial.
         if let Ok(granted) = verifier.check(&token.to_string()).await {
-            self.members.change(|directory| directory.set_user(granted.subject().map(ToString::to_string)));
+            let user = granted.subject().map(ToString::to_string);
+            self.members.change(|directory| directory.set_own_rights(is_full_member(&granted), user));
         }
     }
 

@@ -7,6 +7,7 @@ use super::placement::Placement;
 use super::{Author, Contact, Directory};
 use crate::members::entry::{Daemon, Links, Member, PARTS};
 
+const IS_UNCHECKED: &str = "its access token is missing or limited, or has not been checked yet";
 /// A link that adds no path is written only at this age. Most end sooner, as they stand in for a member that is away.
 const SETTLES_IN_MS: u64 = 60_000;
 
@@ -45,15 +46,20 @@ impl Directory {
         }
     }
 
-    /// Until this daemon's token has been checked, the user from before its start stands.
+    /// Until this daemon's token has been checked, the verdict from before its start stands.
     fn describe_self(&self, before: Option<&Member>) -> Daemon {
         let mut daemon = self.own.clone();
         let told_user = self.standing.as_ref().and_then(|standing| standing.user.clone());
         daemon.user = told_user.or(daemon.user).or_else(|| before?.daemon.user.clone());
+
+        let was_offering =
+            before.is_some_and(|it| it.daemon.offer.is_some() && it.daemon.address == daemon.address);
+        let is_checked = self.has_full_rights || self.standing.is_some() || was_offering;
         match self.offer.clone() {
             None => {}
             Some(Err(obstacle)) => daemon.obstacle = Some(obstacle),
-            Some(Ok(offer)) => daemon.offer = Some(offer),
+            Some(Ok(offer)) if is_checked => daemon.offer = Some(offer),
+            Some(Ok(_)) => daemon.obstacle = Some(IS_UNCHECKED.to_owned()),
         }
         // A daemon without a store is not listed, so its address serves only to dial it.
         if !daemon.has_store() && daemon.offer.is_none() {
