@@ -120,7 +120,7 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
     }
 
     /// Iterates over the members in ascending order.
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
+    pub fn iter(&self) -> impl Iterator<Item = &E> {
         self.0.0.iter().map(|(member, _)| member).filter(|member| !self.was_removed(member))
     }
 }
