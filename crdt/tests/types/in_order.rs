@@ -51,12 +51,19 @@ fn paths_agree<T: Edited>(steps: &[Step]) {
         });
         match action {
             2 => late.push(change),
-            3 => [&change, &change].into_iter().for_each(&mut deliver),
+            3 => {
+                deliver(&change);
+                deliver(&change);
+            }
             _ => deliver(&change),
         }
         match action {
             4..=6 => writer.merge(&other),
-            7 => late.drain(..).rev().for_each(|change| deliver(&change)),
+            7 => {
+                while let Some(change) = late.pop() {
+                    deliver(&change);
+                }
+            }
             8 => deliver(&writer.delta_since(other.seen().version())),
             _ => {}
         }

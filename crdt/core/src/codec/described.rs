@@ -27,8 +27,8 @@ pub(crate) fn read_described<T>(
     let mut r = Reader::new(bytes, &[]);
     let written = Description::decode(&mut r)?;
     if written.conflict_with(own).is_some() {
-        let what = "saved as another type; only a struct that derives `Crdt` may gain fields, and only an enum variants, \
-            each at its end";
+        let what = "the file was saved as another type; a later type may only add fields at the end of a struct \
+            that derives `Crdt`, or variants at the end of an enum";
         return Err(DecodeError::Invalid { at: 0, what });
     }
     let layout = if written.has_derived_types() { Layout::Framed } else { Layout::Positional };
