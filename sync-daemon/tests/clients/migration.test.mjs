@@ -24,11 +24,11 @@ import { Daemon, daemonWithKeys } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
 import { element, hocuspocus, sameState, saved, synced, yWebsocket } from './support/yjs.mjs'
 
-function scratch(t) {
-  const dir = mkdtempSync(join(tmpdir(), 'sync-daemon-migration-'))
-  defer(t, () => rmSync(dir, { recursive: true, force: true, maxRetries: 5 }))
-  return dir
-}
+// A repo saves on timers that outlast its test, and a folder that vanishes under such a write fails the whole file.
+const scratchRoot = mkdtempSync(join(tmpdir(), 'sync-daemon-migration-'))
+process.once('exit', () => rmSync(scratchRoot, { recursive: true, force: true, maxRetries: 5 }))
+
+const scratch = () => mkdtempSync(join(scratchRoot, 'test-'))
 
 /** The files under a directory, by their relative paths. */
 function files(dir) {
@@ -100,7 +100,7 @@ for (const hasKeys of [false, true]) {
   const onto = hasKeys ? 'a daemon with keys' : 'a daemon'
 
   test(`Hocuspocus clients move to ${onto}, with their offline edits`, async t => {
-    const dir = scratch(t)
+    const dir = scratch()
     const database = join(dir, 'db 100%?.sqlite')
     const old = await hocuspocusServer(t, database)
     if (hasKeys) old.db.pragma('journal_mode = WAL')
@@ -149,7 +149,7 @@ for (const hasKeys of [false, true]) {
   })
 
   test(`automerge-repo clients move to ${onto}, with their offline edits`, async t => {
-    const dir = scratch(t)
+    const dir = scratch()
     const store = join(dir, 'store')
     const old = await automergeRepoServer(t, store)
     const ann = await connectRepo(t, old, { storage: new NodeFSStorageAdapter(join(dir, 'ann')), isEphemeral: false })
@@ -193,7 +193,7 @@ for (const hasKeys of [false, true]) {
 }
 
 test('a damaged chunk of automerge-repo is named, and costs only the changes that depend on it', async t => {
-  const store = scratch(t)
+  const store = scratch()
   const repo = new Repo({ storage: new NodeFSStorageAdapter(store) })
   const board = repo.create({ cards: [], notes: noise(2500) })
   const folder = join(store, board.documentId.slice(0, 2), board.documentId.slice(2))
@@ -220,7 +220,7 @@ test('a damaged chunk of automerge-repo is named, and costs only the changes tha
 })
 
 test('a Yjs document that was saved with pending edits is imported as Yjs shows it', async t => {
-  const dir = scratch(t)
+  const dir = scratch()
   const [ann, bob, carl] = [new Y.Doc(), new Y.Doc(), new Y.Doc()]
   const updates = []
   ann.on('update', update => updates.push(update))
@@ -247,7 +247,7 @@ test('a Yjs document that was saved with pending edits is imported as Yjs shows 
 })
 
 test('the export of a room with edits that wait for others is accepted, and the edits appear once those arrive', async t => {
-  const [dir, daemon, other] = [scratch(t), await Daemon.start(t), await Daemon.start(t)]
+  const [dir, daemon, other] = [scratch(), await Daemon.start(t), await Daemon.start(t)]
   const [ann, bob] = [new Y.Doc(), new Y.Doc()]
   ann.getText('text').insert(0, 'first')
   Y.applyUpdate(bob, Y.encodeStateAsUpdate(ann))
@@ -290,7 +290,7 @@ function variedYjs() {
 }
 
 test('the second encoding of Yjs and text dumps give the same documents as plain files', async t => {
-  const [dir, daemon, doc] = [scratch(t), await Daemon.start(t), variedYjs()]
+  const [dir, daemon, doc] = [scratch(), await Daemon.start(t), variedYjs()]
   const [v1, v2, board] = [Y.encodeStateAsUpdate(doc), Y.encodeStateAsUpdateV2(doc), Automerge.save(Automerge.from({ n: 1 }))].map(it => Buffer.from(it))
   const wrapped = bytes => bytes.toString('base64').match(/.{1,76}/g)
   const rooms = {
@@ -313,7 +313,7 @@ test('the second encoding of Yjs and text dumps give the same documents as plain
 })
 
 test('an automerge file without an id gets one that clients open, and keeps it when it is edited', async t => {
-  const dir = scratch(t)
+  const dir = scratch()
   mkdirSync(join(dir, 'boards'))
   const template = Automerge.from({ cards: ['a'] })
   const uuid = '9f1c5f52-7a0b-4c63-9d3e-0a4b6c8d2e17'
@@ -333,7 +333,7 @@ test('an automerge file without an id gets one that clients open, and keeps it w
 })
 
 test('the script in the manual exports y-leveldb', async t => {
-  const dir = scratch(t)
+  const dir = scratch()
   const rooms = ['notes/a', 'notes/A', '.hidden', 'my größe', 'long'.repeat(100)]
   const store = new LeveldbPersistence(join(dir, 'leveldb'))
   for (const room of rooms) {
