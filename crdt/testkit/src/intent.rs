@@ -3,7 +3,7 @@
 //! [`check`] lets three replicas edit a board of cards, as apps do: each reads a value, changes it and writes it back.
 //! One uses the structs of an old version of the app and is upgraded halfway, one those of the new version, and one
 //! JSON. They undo and redo, and merge after each round. Every value that they write is unique, and names its card.
-//! [`check_moves`] does the same for records that move between lists and keys.
+//! [`check_moves`] does the same for records that move between lists and keys. [`check_schemas`] generates the schema too.
 //!
 //! ```
 //! for seed in 0..10 {
@@ -13,6 +13,7 @@
 //! ```
 
 mod app;
+mod generated;
 mod moves;
 mod places;
 
@@ -26,6 +27,7 @@ use crate::rng::Rng;
 use app::{Action, App};
 use places::{Place, Places};
 
+pub use generated::check_schemas;
 pub use moves::check_moves;
 
 const ROUNDS: usize = 6;
@@ -50,6 +52,10 @@ pub enum Law {
     StaysReadable,
     /// A record that moves is in exactly one place, unless it was deleted.
     RecordIsInOnePlace,
+    /// With one user, edits, undo, redo and loading give what they give on plain data.
+    PlainData,
+    /// Whatever is shown was written by somebody, and is shown once.
+    NothingIsInvented,
 }
 
 /// A run that has broken a law. It displays the steps that led there.
