@@ -88,7 +88,7 @@ impl UndoManager {
     /// A manager for a document; edits from now on can be undone.
     pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
         doc.observers_mut().set_undo_log(UndoLog::new(options.clone(), Arc::default()));
-        let mut ids = IdMap::default();
+        let mut ids = IdMap::after(doc.version());
         ids.note_author(doc.author());
         let last_event = doc.state().next_event(0);
         let subject = UndoSubject::new(doc.undo_identity(), last_event);
@@ -225,17 +225,19 @@ impl UndoManager {
         share_ids(doc, Arc::default());
         let ids = Arc::make_mut(&mut self.ids);
         ids.note_author(doc.author());
+        ids.begin_step(step.first_event());
         let shared = SharedRecords::of(step.inverses(), direction, doc.state(), ids);
         let spared = step.into_inverses().filter_map(|inverse| shared.spare(inverse, doc.state(), ids));
         let mut spared: Vec<Inverse> = spared.collect();
         drop_removed_fields(&mut spared, doc.state(), ids.authors());
+        let mut events = None;
         let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
-            spared.into_iter().for_each(|inverse| run(tx, inverse, ids));
+            events = events_of(tx, |tx| spared.into_iter().for_each(|inverse| run(tx, inverse, ids)));
         });
-        ids.note_undone(&inverses);
+        ids.note_undone(events, &inverses);
         share_ids(doc, Arc::clone(&self.ids));
         self.follow(doc);
-        Step::new(inverses, now_ms)
+        Step::reverting(inverses, now_ms, doc.state().next_event(0))
     }
 }
 

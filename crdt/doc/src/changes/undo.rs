@@ -67,11 +67,22 @@ pub(crate) struct Step {
     last_ms: u64,
     /// An event of the step, if it was made in a draft. Such a step joins no other.
     draft_event: Option<Dot>,
+    /// The last event of its first transaction. What that has seen was there before the step.
+    first_event: Option<Dot>,
 }
 
 impl Step {
     pub(crate) fn new(inverses: Inverses, now_ms: u64) -> Self {
-        Step { inverses, first_ms: now_ms, last_ms: now_ms, draft_event: None }
+        Step { inverses, first_ms: now_ms, last_ms: now_ms, draft_event: None, first_event: None }
+    }
+
+    /// The step that reverts an undo or a redo, whose last event is given.
+    pub(crate) fn reverting(inverses: Inverses, now_ms: u64, last_event: Dot) -> Self {
+        Step { first_event: Some(last_event), ..Step::new(inverses, now_ms) }
+    }
+
+    pub(crate) fn first_event(&self) -> Option<Dot> {
+        self.first_event
     }
 
     pub(crate) fn inverses(&self) -> &[Inverse] {

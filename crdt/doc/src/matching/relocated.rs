@@ -56,6 +56,9 @@ pub(crate) struct Gone<'a> {
 /// Says whether the part at some keys may move. It gets the part, if that has an id.
 type IsMovable<'s> = &'s dyn Fn(&[String], Option<&Value>) -> bool;
 
+/// Says whether an old record and a new one share their id with further records, so that it does not tell what has moved.
+type IsAmbiguous<'s> = &'s dyn Fn(&Value, &Node) -> bool;
+
 impl<'a> Found<'a> {
     pub(crate) fn sources(&self) -> &[Vec<String>] {
         &self.sources
@@ -177,6 +180,7 @@ struct Likeness {
 pub(crate) struct Search<'a, 's> {
     /// Whether the part at some keys may move, given whether it has an id.
     is_movable: IsMovable<'s>,
+    is_ambiguous: IsAmbiguous<'s>,
     identity: Identity<'a>,
     id_fields: Vec<&'s str>,
     found: Found<'a>,
@@ -195,9 +199,11 @@ impl<'a, 's> Search<'a, 's> {
         new: &'a Node,
         id_fields: Vec<&'s str>,
         is_movable: IsMovable<'s>,
+        is_ambiguous: IsAmbiguous<'s>,
     ) -> Found<'a> {
         let mut search = Search {
             is_movable,
+            is_ambiguous,
             identity: Identity::new(std::slice::from_ref(new)),
             id_fields,
             found: Found::default(),
@@ -381,7 +387,7 @@ impl<'a, 's> Search<'a, 's> {
                 }
             }
             if source.is_some() {
-                return source;
+                return source.filter(|index| !(self.is_ambiguous)(self.gone[*index].value, new.value));
             }
         }
         None

@@ -3,6 +3,8 @@
 pub(super) mod arrangement;
 pub(super) mod carried;
 pub(super) mod declared;
+mod drag;
+mod namesakes;
 mod records;
 pub(super) mod relocation;
 mod revival;

@@ -5,23 +5,40 @@
 
 use std::collections::VecDeque;
 
+use crdt_core::Dot;
+
 use super::Doc;
+use crate::state::State;
 use crate::state::path::Path;
 
 /// It bounds the memory, and the number of records that one drag can add before it removes any.
 const MAX_REMEMBERED: usize = 1_000;
 
+#[derive(Clone, Debug)]
+pub(crate) struct NewRecord {
+    pub(crate) home: Path,
+    /// The last event of the transaction that has created it; `None` while that is open.
+    pub(crate) end: Option<Dot>,
+}
+
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NewRecords(VecDeque<Path>);
+pub(crate) struct NewRecords(VecDeque<NewRecord>);
 
 impl NewRecords {
     pub(crate) fn add(&mut self, home: Path) {
         self.0.truncate(MAX_REMEMBERED - 1);
-        self.0.push_front(home);
+        self.0.push_front(NewRecord { home, end: None });
     }
 
-    /// Their homes, latest first.
-    pub(crate) fn homes(&self) -> Vec<Path> {
+    #[inline]
+    pub(super) fn end_transaction(&mut self, state: &State) {
+        for record in self.0.iter_mut().take_while(|record| record.end.is_none()) {
+            record.end = Some(state.next_event(0));
+        }
+    }
+
+    /// The latest comes first.
+    pub(crate) fn all(&self) -> Vec<NewRecord> {
         self.0.iter().cloned().collect()
     }
 }

@@ -68,7 +68,7 @@ impl Doc {
     ) -> R {
         self.observers.begin_transaction(origin, now_ms);
         let result = self.run(now_ms, edit);
-        self.observers.commit_transaction(&mut self.state, origin, now_ms);
+        self.end_transaction(origin, now_ms);
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
@@ -210,6 +210,13 @@ impl Doc {
             self.add_to_history(self.history.is_some().then(|| backup.version().clone()));
         }
         self.backup.put(backup);
+        self.end_transaction(origin, now_ms);
+    }
+
+    #[inline]
+    fn end_transaction(&mut self, origin: &str, now_ms: u64) {
+        #[cfg(feature = "serde")]
+        self.new_records.end_transaction(&self.state);
         self.observers.commit_transaction(&mut self.state, origin, now_ms);
     }
 
@@ -269,7 +276,7 @@ impl OpenTransaction {
                     doc.state.expire();
                 }
                 doc.add_to_history(before);
-                doc.observers.commit_transaction(&mut doc.state, &self.origin, self.now_ms);
+                doc.end_transaction(&self.origin, self.now_ms);
             }
         }
     }

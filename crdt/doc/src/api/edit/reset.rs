@@ -36,7 +36,12 @@ impl Place<'_> {
         let reverted = if is_derived_id(event.replica) {
             // Several users may share this event, and each of them may undo it.
             let family = Family::new(Purpose::Reversal, &self.path().to_bytes());
-            self.add_once(family, &version_of([event]), opposite)
+            let reversal = self.add_once(family, &version_of([event]), opposite);
+            // Neither of the two is the work of others, which would keep an earlier step from removing the counter.
+            for own in reversal.into_iter().chain([event]) {
+                ids.note_author(own.replica);
+            }
+            reversal
         } else {
             self.add(opposite);
             Some(self.state().next_event(0))

@@ -118,7 +118,8 @@ fn has_room(parent: &Place<'_>, record: NodeIdx, site: &Site, ids: &IdMap) -> bo
     let value = site.name.as_str().and_then(|key| parent.view().entry_value(key));
     // The user has approved of a rebased move, which may replace a value like any other.
     let is_free = ids.is_rebase() || matches!(value, None | Some(Value::Scalar(Scalar::Null)));
-    is_free && parent.check_move(record).is_ok()
+    let is_in_trash = site.is_in_trash && parent.state().is_in_trash(&parent.path());
+    is_free && if is_in_trash { !parent.is_inside(record) } else { parent.check_move(record).is_ok() }
 }
 
 /// Puts a lifted record at a site. It takes its old slot if it still has that, because earlier steps refer to it.

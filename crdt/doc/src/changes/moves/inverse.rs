@@ -19,6 +19,8 @@ pub(crate) struct Site {
     pub(crate) name: Name,
     /// The placeholder of the element before it.
     pub(crate) left: Option<Dot>,
+    /// Whether the list or map was in the trash then, as when a record has come back from there by its id.
+    pub(crate) is_in_trash: bool,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -45,7 +47,13 @@ impl Site {
             Name::Item(placeholder) => state.left_of(&parent, placeholder),
             _ => None,
         };
-        Some(Site { parent, name: slot.name, left })
+        let is_in_trash = nodes.trashed_around(slot.parent).is_some();
+        Some(Site { parent, name: slot.name, left, is_in_trash })
+    }
+
+    /// Whether the list or map, which is at a path now, can take the record again.
+    pub(crate) fn is_open(&self, state: &State, parent: &Path) -> bool {
+        if self.is_in_trash { state.is_kept(parent) } else { state.pointer(parent).is_some() }
     }
 
     /// Whether a record is in the list, or under the key, of this site.
@@ -120,7 +128,7 @@ impl Departures {
                     }
                     (RecordEdit::Delete, record) => departures.extend(record),
                     (RecordEdit::Put(site), _) if site.parent.is_bin() => {}
-                    (RecordEdit::Put(site), record) if state.pointer(&current(&site.parent)).is_none() => {
+                    (RecordEdit::Put(site), record) if !site.is_open(state, &current(&site.parent)) => {
                         homeless.extend(record);
                     }
                     _ => {}
@@ -151,23 +159,35 @@ impl Departures {
     pub(in crate::changes) fn would_strand(
         &self,
         state: &State,
-        parent: &Path,
-        name: &Name,
+        (parent, name): (&Path, &Name),
         direction: Direction,
+        ids: &IdMap,
     ) -> bool {
         let nodes = state.nodes();
         let Some(number) = nodes.has_moves().then(|| nodes.number_at(parent)).flatten() else { return false };
-        let mut records: Vec<NodeIdx> =
-            nodes.away_from(number, name).chain(nodes.guest(number, name)).collect();
+        let absentees = Vec::from_iter(nodes.away_from(number, name));
+        let mut guests = Vec::from_iter(nodes.guest(number, name));
         let stored = Key::all_named(name).filter_map(|key| nodes.number_at(&parent.child(key)));
+        let mut inner_absentees = Vec::new();
         for container in stored.filter(|_| state.shown(parent, name).is_some()) {
             let mut below = nodes.records_below(container);
-            records.append(&mut below.guests);
-            // An undo removes field by field what its step has created, but a redo only deletes what is there.
-            if direction == Direction::Undo {
-                records.append(&mut below.absentees);
-            }
+            guests.append(&mut below.guests);
+            inner_absentees.append(&mut below.absentees);
         }
-        records.iter().any(|record| !self.0.contains(record) && nodes.shown_in(*record).is_some())
+
+        let last_move = |record: NodeIdx| Some(nodes.entry_of(record)?.0.latest()?.0);
+        let is_moved_by_undo = |record: NodeIdx| last_move(record).is_some_and(|event| ids.is_by_undo(event));
+        // An undo cannot always give a record its old slot, but one that it has brought back is a part of the value again.
+        let is_back = |record: &NodeIdx| {
+            let is_stored_here = absentees.contains(record) || inner_absentees.contains(record);
+            is_stored_here && is_moved_by_undo(*record) && (guests.contains(record) || nodes.is_trashed(*record))
+        };
+        // A record that had left before the step is none of its business, such as an earlier entry under the same key.
+        let has_left_since =
+            |record: &&NodeIdx| last_move(**record).is_none_or(|event| ids.is_since_step(state, event));
+        // An undo removes field by field what its step has created, but a redo only deletes what is there.
+        let edited = absentees.iter().chain(inner_absentees.iter().filter(|_| direction == Direction::Undo));
+        let mut records = guests.iter().chain(edited.filter(has_left_since));
+        records.any(|record| !self.0.contains(record) && nodes.shown_in(*record).is_some() && !is_back(record))
     }
 }

@@ -13,11 +13,11 @@ impl UndoLog {
         UndoLog { draft_of: Some(owner), ..UndoLog::new(options, Arc::clone(&self.ids)) }
     }
 
-    /// Ends the step of a draft's transaction, because the draft may be merged before the next one.
+    /// Notes the last event of a transaction. That ends the step of a draft, which may be merged before the next one.
     pub(crate) fn seal(&mut self, last_event: Dot) {
-        if self.draft_of.is_some()
-            && let Some(step) = self.steps.recent().last_mut()
-        {
+        let Some(step) = self.steps.recent().last_mut() else { return };
+        step.first_event.get_or_insert(last_event);
+        if self.draft_of.is_some() {
             step.draft_event.get_or_insert(last_event);
         }
     }

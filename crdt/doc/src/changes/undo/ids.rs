@@ -6,7 +6,7 @@
 
 use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
-use crdt_core::{Dot, ReplicaId, Span};
+use crdt_core::{Dot, ReplicaId, Span, VersionVector};
 
 use super::field::Restoration;
 use super::inverse::{Inverse, Inverses};
@@ -38,6 +38,12 @@ pub(crate) struct IdMap {
     authors: Vec<ReplicaId>,
     /// The events by which undos have restored what others wrote.
     on_behalf: DotRanges,
+    /// The events that the document had before the first step.
+    earlier: VersionVector,
+    /// The events of all undos and redos.
+    by_undo: DotRanges,
+    /// The [first event](super::Step::first_event) of the running step.
+    step_event: Option<Dot>,
     /// The resets of counters that have been undone.
     undone_resets: DotRanges,
     /// The events by which undos have taken back additions to counters.
@@ -58,6 +64,11 @@ enum Revived {
 }
 
 impl IdMap {
+    /// An empty mapping for the steps that follow a version.
+    pub(crate) fn after(version: &VersionVector) -> Self {
+        IdMap { earlier: version.clone(), ..IdMap::default() }
+    }
+
     /// An empty mapping for a rebase.
     pub(crate) fn for_rebase() -> Self {
         IdMap { is_rebase: true, ..IdMap::default() }
@@ -136,6 +147,24 @@ impl IdMap {
     /// Whether an event wrote the content of another replica, be it the original or a restored copy.
     pub(crate) fn is_of_others(&self, event: Dot) -> bool {
         is_foreign(event, &self.authors) || self.on_behalf.contains(event)
+    }
+
+    pub(crate) fn begin_step(&mut self, first_event: Option<Dot>) {
+        self.step_event = first_event;
+    }
+
+    /// Whether an event was not there when the running step was made. Only such an event can be in the way of its undo.
+    pub(crate) fn is_since_step(&self, state: &State, event: Dot) -> bool {
+        if self.earlier.contains(event) {
+            return false;
+        }
+        // Garbage collection forgets the order of events, so these may have come at any time.
+        let is_forgotten = state.forgotten().contains(event);
+        self.step_event.is_none_or(|step| step != event && (is_forgotten || !state.graph().saw(step, event)))
+    }
+
+    pub(crate) fn is_by_undo(&self, event: Dot) -> bool {
+        self.by_undo.contains(event)
     }
 
     /// Records that these events have restored the content of another replica.
@@ -217,8 +246,11 @@ impl IdMap {
         (first.replica == copy.replica).then_some(path)
     }
 
-    /// Records what an undo or a redo has deleted, given the inverses of its edits.
-    pub(crate) fn note_undone(&mut self, inverses: &Inverses) {
+    /// Records what an undo or a redo has written and deleted, given its events and the inverses of its edits.
+    pub(crate) fn note_undone(&mut self, events: Option<Span>, inverses: &Inverses) {
+        if let Some(events) = events {
+            self.by_undo.insert_span(events);
+        }
         self.note_deletions(&inverses.all);
         self.restoration = Restoration::default();
     }

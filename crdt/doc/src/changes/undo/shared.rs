@@ -37,9 +37,12 @@ impl SharedRecords {
             }
         }
         // A redo has to delete again what its undo has restored for others. What it moves away first is not in its way.
-        let is_of_others = |event| match direction {
-            Direction::Undo => ids.is_of_others(event),
-            Direction::Redo => is_foreign(event, ids.authors()) && !departing.contains(event),
+        let is_of_others = |event| {
+            let is_foreign = match direction {
+                Direction::Undo => ids.is_of_others(event),
+                Direction::Redo => is_foreign(event, ids.authors()) && !departing.contains(event),
+            };
+            is_foreign && ids.is_since_step(state, event)
         };
         for_each_removal(step, &mut |inverse| {
             // A tree node keeps its content in the trash, so only the undo of its creation takes something away.
@@ -101,7 +104,7 @@ impl SharedRecords {
             {
                 self.0.insert((stored_in.into(), key.name.without_generation()));
                 self.0.insert((parent, name));
-            } else if departures.would_strand(state, &parent, &name, direction) {
+            } else if departures.would_strand(state, (&parent, &name), direction, ids) {
                 self.0.insert((parent, name.without_generation()));
             }
         });

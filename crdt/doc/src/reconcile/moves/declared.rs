@@ -6,15 +6,17 @@
 //! 2. The rest is written as usual, which moves card 8 to the trash.
 //! 3. Card 7 moves from the trash to the place of the stub, and its new value is written to it in the same way.
 
+use std::cell::LazyCell;
 use std::mem::replace;
 
-use crdt_core::context::DotRanges;
+use crdt_core::Dot;
 use crdt_core::internal::sorted::SortedSet;
-use crdt_core::{Dot, Span};
 
-use super::records::Records;
+use super::drag::replace_earlier_copies;
+use super::namesakes::Namesakes;
+use super::records::{NewRecord, Records};
 use super::relocation;
-use super::revival::{TrashIndex, deletions, keep_unseen, replace_copy};
+use super::revival::{TrashIndex, keep_unseen, replace_copy, unseen_by_cut};
 use crate::api::edit::MapMut;
 use crate::matching::relocated::{Found, Gone};
 use crate::reconcile::pointer::{APPEND, Route, Slot, Target, follow};
@@ -44,12 +46,14 @@ pub(crate) fn write(
     }
     let mut write = Write::begin(map, place, &mut new, shape);
     let mut old = old.filter(|_| mode != Mode::Insert || !is_element);
-    if let Some(value) = old.filter(|_| mode != Mode::Reconcile) {
+    // Reconciling edits the record at its path, even its id, unless the new value cannot continue it.
+    let is_replaced = |old: &&Value| !matches!(new, Node::Map(..)) || !new.matches(old) && new.replaces(old);
+    if let Some(value) = old.filter(|old| mode != Mode::Reconcile || old.as_map().is_some() && is_replaced(old)) {
         let is_other = write.records.id(value) != write.records.id(&new.to_value());
         if is_other && !keys.is_empty() && write.records.is_record(&[], value) && write.trash(map, value) {
             mode = Mode::Insert;
             old = None;
-        } else if write.records.has_record(value) {
+        } else if mode == Mode::Reconcile || write.records.has_record(value) {
             // Replacing the value would delete the records that it keeps.
             mode = Mode::Reconcile;
         } else {
@@ -57,12 +61,12 @@ pub(crate) fn write(
         }
     }
 
-    let created = write.records.created(old, &new);
+    let created = write.records.created(map.0.state(), old, &new);
     let mut templates = Vec::new();
     for keys in created.templates {
         templates.extend(take_template(&mut new, &keys, is_element).map(|template| (keys, template)));
     }
-    write.set_aside(map.0.state(), &mut new, created.records);
+    write.set_aside(map.0.state(), &mut new, created.records, false);
     let mut arrived = SortedSet::new();
     if mode == Mode::Reconcile {
         arrived = relocation::reconcile(map, keys, (old, new), write.records.shape())?;
@@ -86,8 +90,8 @@ pub(crate) fn adopt(
     let mut new = Node::of_value(value);
     let mut write = Write::begin(map, keys, &mut new, shape);
     map.declare();
-    let created = write.records.created(None, &new);
-    write.set_aside(map.0.state(), &mut new, created.records);
+    let created = write.records.created(map.0.state(), None, &new);
+    write.set_aside(map.0.state(), &mut new, created.records, true);
     write.finish(map, None).map(drop)
 }
 
@@ -151,7 +155,7 @@ struct Write {
     /// The last event before the write.
     start: Dot,
     /// The new records and stubs.
-    created: Vec<Keys>,
+    created: Vec<NewRecord>,
     /// For each stub, the home of the record in the trash, and the value that it is to get.
     returning: Vec<(Keys, Path, Node)>,
 }
@@ -187,17 +191,30 @@ impl Write {
         true
     }
 
-    fn set_aside(&mut self, state: &State, new: &mut Node, records: Vec<Keys>) {
+    /// Replaces the new records that come back from the trash by stubs. With `is_written`, the document has `new` already.
+    fn set_aside(&mut self, state: &State, new: &mut Node, records: Vec<NewRecord>, is_written: bool) {
         if records.is_empty() {
             return;
         }
         let mut trash = TrashIndex::new(state, state.nodes().records());
-        for keys in records {
+        if trash.is_empty() {
+            self.created = records;
+            return;
+        }
+        // Most writes bring nothing back, and need not read the document.
+        let (document, whole) = (LazyCell::new(|| state.value()), new.to_value());
+        let shown = LazyCell::new(|| Namesakes::of(&document, &self.records));
+        let written = LazyCell::new(|| Namesakes::of(&whole, &self.records));
+        for NewRecord { keys, is_part } in records {
             // The records inside one that has been set aside are gone from the value.
             let Some(record) = new.below_mut(&keys) else { continue };
             let value = record.to_value();
+            // The answers of a new room are not those of a deleted one.
             if let Some((field, id)) = self.records.id(&value)
-                && let Some(home) = trash.take(state, (field, id), record)
+                && let Some(home) = trash.take(state, (field, id), record, !is_part)
+                // A record whose cut has lost against a drag is shown, and is no rival of itself.
+                && !shown.exceed(usize::from(is_written) + usize::from(state.shows(&home)), id, record)
+                && !written.exceed(1, id, record)
             {
                 let stub = Node::Map(
                     [(field.to_owned(), Node::of_value(id))].into(),
@@ -206,7 +223,7 @@ impl Write {
                 );
                 self.returning.push((keys.clone(), home, replace(record, stub)));
             }
-            self.created.push(keys);
+            self.created.push(NewRecord { keys, is_part });
         }
     }
 
@@ -214,7 +231,7 @@ impl Write {
     fn finish(mut self, map: &mut MapMut<'_>, old: Option<&Value>) -> Result<Vec<Keys>, ValueError> {
         let mut homes = Vec::new();
         let mut outermost: Option<&Keys> = None;
-        for keys in &self.created {
+        for NewRecord { keys, is_part } in &self.created {
             let Some(home) = self.home(map, keys) else { continue };
             // A record goes to the trash with all that is in it. One in place of a plain value has to give that back.
             let replaced = old.and_then(|old| old.pointer_by(keys.iter().map(Into::into)));
@@ -224,7 +241,10 @@ impl Write {
                 map.0.at(&home).trash_on_undo();
                 outermost = Some(keys);
             }
-            homes.push(home);
+            // An app does not drag a record by making another one around it.
+            if !is_part {
+                homes.push(home);
+            }
         }
 
         // A returning record may shift the indices of the other stubs.
@@ -234,12 +254,7 @@ impl Write {
         for ((inner, original, mut value), stub) in returning.into_iter().zip(stubs) {
             let Some(stub) = stub else { continue };
             let state = map.0.state();
-            keep_unseen(
-                state,
-                &original,
-                &mut value,
-                deletions(state, &original).into_iter().map(|(event, _)| event),
-            );
+            keep_unseen(state, &original, &mut value, &unseen_by_cut(state, &original));
             // If the record cannot go there, the stub gets its value.
             let home = if replace_copy(&mut map.0, &stub, &original).is_some() { original } else { stub };
             let mut record = MapMut(map.0.at(&home));
@@ -254,46 +269,10 @@ impl Write {
             returned.push(self.keys_to(&inner));
         }
 
-        self.replace_earlier_copies(map)?;
+        replace_earlier_copies(map, &self.records, self.start)?;
         for home in homes {
             map.0.new_records().add(home);
         }
         Ok(returned)
     }
-
-    /// Puts each record that this write has deleted in place of the copy that an earlier write has made of it.
-    fn replace_earlier_copies(&self, map: &mut MapMut<'_>) -> Result<(), ValueError> {
-        let state = map.0.state();
-        let events = Span { replica: self.start.replica, after: self.start.seq, to: state.next_event(0).seq };
-        let mut trash = TrashIndex::new(state, state.nodes().moved_by(&DotRanges::of(events)));
-        if trash.is_empty() {
-            return Ok(());
-        }
-        let homes = map.0.new_records().homes();
-        for (age, copy) in homes.iter().enumerate() {
-            let state = map.0.state();
-            let Some(value) = state.value_of(copy).filter(|_| state.shows(copy)) else { continue };
-            let mut new = Node::of_value(&value);
-            let Some(original) = self.records.id(&value).and_then(|id| trash.take(state, id, &new)) else {
-                continue;
-            };
-            // Deleting the later of two records only takes a duplicate away.
-            if homes[..=age].contains(&original) || !is_plain_copy(state, copy) {
-                continue;
-            }
-            let mut written = Vec::new();
-            state.for_each_event(copy, &mut |event| written.push(event));
-            keep_unseen(state, &original, &mut new, written.into_iter().min());
-            if replace_copy(&mut map.0, copy, &original).is_some() {
-                write_node(&mut MapMut(map.0.at(&original)), &[], new, &Shape::new(), Mode::Reconcile)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Whether a record holds nothing that its plain value lacks: no edits of others, and no formatting.
-fn is_plain_copy(state: &State, home: &Path) -> bool {
-    !state.is_shared(home, &[state.author()])
-        && state.texts_within(home).all(|(text, _)| state.marks_of(&text).is_none())
 }

@@ -1,8 +1,12 @@
 //! [`Records`]: which parts of a written value a shape calls records.
 
+use std::cell::LazyCell;
+
+use super::namesakes::Namesakes;
 use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD, is_stored_by_id, record_id};
 use crate::matching::relocated::{Found, Gone, Search, holds_loosely, is_opaque};
 use crate::reconcile::shape::Shape;
+use crate::state::State;
 use crate::value::Value;
 use crate::value::convert::node::Node;
 
@@ -11,13 +15,29 @@ pub(super) struct Records {
     shape: Shape,
     /// The key or index of the value itself.
     own_key: String,
+    /// Whether the value is the whole document.
+    is_root: bool,
 }
 
 /// The parts that a write creates and that the writer alone would get wrong, each by its keys. Outer ones come first.
 #[derive(Default)]
 pub(super) struct Created {
-    pub(super) records: Vec<Vec<String>>,
+    pub(super) records: Vec<NewRecord>,
     pub(super) templates: Vec<Vec<String>>,
+}
+
+pub(super) struct NewRecord {
+    pub(super) keys: Vec<String>,
+    /// Whether it is inside something else with an id that the write creates.
+    pub(super) is_part: bool,
+}
+
+/// What is around a new value.
+#[derive(Clone, Copy)]
+struct Around {
+    /// Whether its parent is readable without it.
+    is_loose: bool,
+    has_new_id: bool,
 }
 
 impl Records {
@@ -26,6 +46,7 @@ impl Records {
         Records {
             shape: shape.with_places_resolved(node, path),
             own_key: path.last().cloned().unwrap_or_default(),
+            is_root: path.is_empty(),
         }
     }
 
@@ -59,10 +80,18 @@ impl Records {
         has_part(&[], value, &Found::default(), &|keys, part| self.is_record(keys, part))
     }
 
-    /// The records that move, within the value or to the trash.
-    pub(super) fn search<'a>(&self, old: &'a Value, new: &'a Node) -> Found<'a> {
-        let mut found =
-            Search::run(old, new, self.shape.id_fields(), &|keys, record| self.is_movable(keys, record));
+    /// The records that move, within the value or to the trash. The document still shows `old`.
+    pub(super) fn search<'a>(&self, state: &State, old: &'a Value, new: &'a Node) -> Found<'a> {
+        // Most writes move nothing, and need not read the document.
+        let (document, whole) = (LazyCell::new(|| state.value()), LazyCell::new(|| new.to_value()));
+        let shown = LazyCell::new(|| Namesakes::of(if self.is_root { old } else { &document }, self));
+        let written = LazyCell::new(|| Namesakes::of(&whole, self));
+        let is_ambiguous = |source: &Value, record: &Node| {
+            let Some((_, id)) = self.id(source).filter(|_| self.shape.is_declared()) else { return false };
+            shown.exceed(1, id, record) || written.exceed(1, id, record)
+        };
+        let is_movable = |keys: &[String], record: Option<&Value>| self.is_movable(keys, record);
+        let mut found = Search::run(old, new, self.shape.id_fields(), &is_movable, &is_ambiguous);
         if self.shape.is_declared() {
             for gone in found.take_gone() {
                 self.add_deletions(gone, &mut found);
@@ -93,15 +122,17 @@ impl Records {
         }
     }
 
-    pub(super) fn created(&self, old: Option<&Value>, new: &Node) -> Created {
+    pub(super) fn created(&self, state: &State, old: Option<&Value>, new: &Node) -> Created {
         let mut created = Created::default();
         let Some(old) = old else {
-            self.add_created(&[], (new, &new.to_value()), true, &Found::default(), &mut created);
+            let around = Around { is_loose: true, has_new_id: false };
+            self.add_created(&[], (new, &new.to_value()), around, &Found::default(), &mut created);
             return created;
         };
-        let found = self.search(old, new);
+        let found = self.search(state, old, new);
         for (keys, node, is_loose) in found.added() {
-            self.add_created(keys, (node, &node.to_value()), *is_loose, &found, &mut created);
+            let around = Around { is_loose: *is_loose, has_new_id: false };
+            self.add_created(keys, (node, &node.to_value()), around, &found, &mut created);
         }
         created
     }
@@ -110,7 +141,7 @@ impl Records {
         &self,
         keys: &[String],
         (node, value): (&Node, &Value),
-        is_loose: bool,
+        around: Around,
         found: &Found<'_>,
         created: &mut Created,
     ) {
@@ -120,12 +151,14 @@ impl Records {
         if self.shape.is_template(keys) {
             return created.templates.push(keys.to_vec());
         }
-        if is_loose && self.is_record(keys, value) {
-            created.records.push(keys.to_vec());
+        if around.is_loose && self.is_record(keys, value) {
+            created.records.push(NewRecord { keys: keys.to_vec(), is_part: around.has_new_id });
         }
+        let has_new_id = around.has_new_id || self.id(value).is_some();
+        let around = Around { is_loose: holds_loosely(node), has_new_id };
         for (keys, value) in children(keys, value) {
             if let Some(child) = node.below(&keys[keys.len() - 1..]) {
-                self.add_created(&keys, (child, value), holds_loosely(node), found, created);
+                self.add_created(&keys, (child, value), around, found, created);
             }
         }
     }

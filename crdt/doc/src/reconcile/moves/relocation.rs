@@ -28,7 +28,8 @@ pub(crate) fn reconcile(
         write_node(map, keys, new, shape, Mode::Reconcile)?;
         return Ok(SortedSet::new());
     };
-    let found = Records::new(shape, &mut new, &[&map.keys_to(""), keys].concat()).search(old, &new);
+    let selected = Records::new(shape, &mut new, &[&map.keys_to(""), keys].concat());
+    let found = selected.search(map.0.state(), old, &new);
     let mut records = Vec::new();
     for source in found.sources() {
         // Plain data does not tell a text from a string, or a list from a set.

@@ -20,8 +20,14 @@ pub(super) struct TrashIndex {
     by_field: SortedMap<String, Homes>,
 }
 
-/// The homes of records by their ids, as JSON.
-type Homes = SortedMap<String, Vec<Path>>;
+/// Records by their ids, as JSON.
+type Homes = SortedMap<String, Vec<Deleted>>;
+
+struct Deleted {
+    home: Path,
+    /// Whether it is inside another record with an id, which has taken it to the trash.
+    is_part: bool,
+}
 
 impl TrashIndex {
     /// Takes those of some records that have been deleted. If a drag has beaten a cut, the paste still has to find the record.
@@ -36,22 +42,33 @@ impl TrashIndex {
         self.records.is_empty()
     }
 
-    /// Takes the home of the latest deleted record that has this id and the type of `new`.
-    pub(super) fn take(&mut self, state: &State, (field, id): (&str, &Value), new: &Node) -> Option<Path> {
+    /// Takes the home of the deleted record that has this id and the type of `new`, unless there are several.
+    pub(super) fn take(
+        &mut self,
+        state: &State,
+        (field, id): (&str, &Value),
+        new: &Node,
+        may_be_part: bool,
+    ) -> Option<Path> {
         let nodes = state.nodes();
         let by_id = self.by_field.entry(field.to_owned()).or_insert_with(|| {
             let mut homes = Homes::new();
             for record in &self.records {
-                add_records(state, &nodes.view(*record), nodes.path(*record), None, field, &mut homes);
+                let top = Deleted { home: nodes.path(*record), is_part: false };
+                add_records(state, &nodes.view(*record), top, None, field, &mut homes);
             }
             homes
         });
         let homes = by_id.get_mut(&id.to_string())?;
-        let is_deleted = |home: &&Path| state.is_kept(home) && !deletions(state, home).is_empty();
-        let fits = |home: &&Path| state.value_of(home).is_some_and(|old| is_alike(&old, new));
-        let time = |home: &&Path| deletions(state, home).first().map(|(event, at)| (*at, *event));
-        let found = homes.iter().filter(is_deleted).filter(fits).max_by_key(time)?.clone();
-        homes.retain(|home| *home != found);
+        let is_deleted = |home: &Path| state.is_kept(home) && !deletions(state, home).is_empty();
+        let fits = |home: &Path| state.value_of(home).is_some_and(|old| is_alike(&old, new));
+        let mut candidates = homes.iter().filter(|record| is_deleted(&record.home) && fits(&record.home));
+        let found = candidates.next().filter(|record| may_be_part || !record.is_part)?.home.clone();
+        // A record whose cut has lost against a drag is listed by itself, and again inside its column.
+        if candidates.any(|other| other.home != found) {
+            return None;
+        }
+        homes.retain(|record| record.home != found);
         Some(found)
     }
 }
@@ -60,27 +77,28 @@ impl TrashIndex {
 fn add_records(
     state: &State,
     view: &View<'_>,
-    home: Path,
+    record: Deleted,
     key: Option<&str>,
     field: &str,
     homes: &mut Homes,
 ) {
+    let id = (view.ty() == ContainerType::Map).then(|| view.entry_value(field)).flatten();
     for (child_key, child) in view.children() {
         if matches!(child_key.ty, ContainerType::Map | ContainerType::List) {
-            let child_home = state.stored_path(&home, Key::clone(&child_key));
-            add_records(state, &child, child_home, child_key.name.as_str(), field, homes);
+            let home = state.stored_path(&record.home, Key::clone(&child_key));
+            let inner = Deleted { home, is_part: record.is_part || id.is_some() };
+            add_records(state, &child, inner, child_key.name.as_str(), field, homes);
         }
     }
-    if view.ty() == ContainerType::Map
-        && let Some(id) = view.entry_value(field)
+    if let Some(id) = id
         && key.is_none_or(|key| is_stored_by_id(key, &id))
     {
-        homes.entry(id.to_string()).or_default().push(home);
+        homes.entry(id.to_string()).or_default().push(record);
     }
 }
 
 /// The moves to the trash of a record, or of the one that has taken it there.
-pub(super) fn deletions(state: &State, home: &Path) -> Vec<(Dot, Hlc)> {
+fn deletions(state: &State, home: &Path) -> Vec<(Dot, Hlc)> {
     let nodes = state.nodes();
     let around = nodes.record_on(home).and_then(|(record, _)| nodes.trashed_around(record));
     around
@@ -90,18 +108,29 @@ pub(super) fn deletions(state: &State, home: &Path) -> Vec<(Dot, Hlc)> {
         .collect()
 }
 
-/// Changes the value that is written over a record in the trash, so that it reverts nothing of which the app does not know.
-/// The app has read that value at one of the events `read_at`.
-pub(super) fn keep_unseen(
-    state: &State,
-    home: &Path,
-    new: &mut Node,
-    read_at: impl IntoIterator<Item = Dot>,
-) {
+/// The events that the value on the clipboard lacks, if a record was read when it was cut.
+pub(super) fn unseen_by_cut(state: &State, home: &Path) -> DotRanges {
+    let graph = state.graph();
+    let is_in_trash = state.is_in_trash(home);
+    let mut late = DotRanges::new();
+    for (deletion, _) in deletions(state, home) {
+        for span in graph.unseen_by(deletion).into_iter().flatten() {
+            // Whoever has seen the record in the trash has not edited it, but at most taken a part out by its id.
+            let span = if is_in_trash { graph.unaware(span, deletion) } else { span };
+            if span.to > span.after {
+                late.insert_span(span);
+            }
+        }
+    }
+    late
+}
+
+/// Changes the value that is written over a record in the trash, so that it reverts none of the `late` events, of which
+/// the app does not know.
+pub(super) fn keep_unseen(state: &State, home: &Path, new: &mut Node, late: &DotRanges) {
     keep_other_fields(new);
     keep_trees(state, home, new);
-    let late = read_at.into_iter().filter_map(|event| state.graph().unseen_by(event)).flatten().collect();
-    keep_late_edits(state, home, new, &late);
+    keep_late_edits(state, home, new, late);
 }
 
 /// The copy of a tree has equal rows with new ids. Writing those would replace each node, and strand concurrent edits in it.

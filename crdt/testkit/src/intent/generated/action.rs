@@ -54,6 +54,12 @@ pub(super) fn pointer(path: &[String]) -> String {
 }
 
 impl Action {
+    /// Reconciling a record at its own path edits that record, even if that changes its id.
+    pub(super) fn edits_in_place(&self) -> bool {
+        let depth = self.path.len();
+        matches!(self.edit, Edit::Set(Value::Object(_))) && [Way::Reconcile(depth), Way::Update(depth)].contains(&self.way)
+    }
+
     /// Returns the value after this action, and the path of what it has written. A script that is being shrunk has
     /// actions that no longer fit, for which this returns `None`.
     pub(super) fn apply(&self, before: &Value, clipboard: &mut Clipboard) -> Option<(Value, Path)> {

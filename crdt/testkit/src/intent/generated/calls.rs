@@ -136,8 +136,9 @@ impl Form {
             Form::Stored => doc.stored_delta(),
             Form::Compact => doc.compact_delta(false),
         };
-        let mut loaded = Doc::new(author);
+        let mut loaded = Doc::new(ReplicaId::from_u128(99));
         loaded.apply_stored(&delta)?;
+        loaded.set_author(author);
         Ok(loaded)
     }
 }

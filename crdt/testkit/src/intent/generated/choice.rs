@@ -157,7 +157,7 @@ impl<'a> Chooser<'a> {
     fn journey(&mut self) -> Option<(Path, Path)> {
         let from = self.member()?;
         let value = self.view.pointer(&pointer(&from))?.clone();
-        let is_container = *self.script.schema.at(&from)? != Type::Plain;
+        let is_container = !value.is_string() || *self.script.schema.at(&from)? == Type::Text;
         let to = self.place_for(&from, &value).filter(|_| is_container)?;
         Some((from, to))
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::action::{Path, parts, pointer};
-use super::schema::FIRST_CHARACTER;
+use super::schema::{FIELDS, FIRST_CHARACTER, VARIANTS};
 use crate::intent::{Checked, Law, require};
 
 /// A character of a string, or a bit of a counter.
@@ -25,6 +25,7 @@ pub(super) type Route = String;
 const MAX_ROUTE: usize = 200;
 
 /// What an app can get from a document.
+#[derive(Default)]
 pub(super) struct Sight {
     pub(super) value: Value,
     pub(super) trash: Value,
@@ -87,10 +88,12 @@ impl Ledger {
         self.moves.insert((from, to));
     }
 
-    /// If only one record has an id, whether it is shown or in the trash, then writing that id names this record.
+    /// If only one record of a type has an id, writing that id names this record. The trash counts if none is shown.
     pub(super) fn allow_returns(&mut self, before: &Sight, after: &Value, written: &Path) {
         for (path, id) in ids(after) {
-            if path.starts_with(written) && before.holders_of(id) == 1 {
+            let record = after.pointer(&pointer(&path)).unwrap_or(&Value::Null);
+            let (shown, trashed) = (namesakes(&before.value, record), namesakes(&before.trash, record));
+            if path.starts_with(written) && (shown == 1 || shown + trashed <= 1) {
                 for earlier in self.holders.get(id).cloned().unwrap_or_default() {
                     self.allow_move(earlier, route(after, &path));
                 }
@@ -184,6 +187,15 @@ impl std::fmt::Display for Sight {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}, with the trash {} and the conflicts {}", self.value, self.trash, self.conflicts)
     }
+}
+
+/// How many records in a value have the id and the fields of one.
+fn namesakes(value: &Value, record: &Value) -> usize {
+    let has_field = |record: &Value, name: &str| VARIANTS.contains(&name) || record.get(name).is_some();
+    let is_alike = |other: &Value| FIELDS.iter().all(|name| has_field(other, name) == has_field(record, name));
+    let id = record["id"].as_str().unwrap_or_default();
+    let holders = parts(value).into_iter().filter(|(path, other)| other["id"] == id && is_record(path, id));
+    holders.filter(|(_, other)| is_alike(other)).count()
 }
 
 /// An object with an id is a record if it is in a list, or under that id.

@@ -1,5 +1,7 @@
 //! [`Run`]: plays the steps of a script on documents, and checks the laws after each.
 
+use std::rc::Rc;
+
 use crdt_core::{ReplicaId, Replicated};
 use crdt_doc::{Doc, MoveError, UndoManager, UndoOptions};
 use serde_json::{Value, json};
@@ -12,6 +14,8 @@ use super::{Script, Step};
 use crate::intent::{Checked, Law, require, unreadable};
 
 struct User {
+    schema: Type,
+    is_initial: bool,
     doc: Doc,
     undo: UndoManager,
     clipboard: Clipboard,
@@ -23,6 +27,8 @@ struct User {
     future: Vec<Value>,
     /// The first law holds until a user receives the edits of another.
     is_alone: bool,
+    /// What the document gave after its last change.
+    sight: Rc<Sight>,
 }
 
 pub(super) struct Run {
@@ -50,7 +56,10 @@ impl Run {
             if script.is_initial {
                 app.initialize(&mut doc, &script.start).map_err(unreadable)?;
             }
-            let user = User {
+            let mut user = User {
+                sight: Rc::default(),
+                schema: script.schema.clone(),
+                is_initial: script.is_initial,
                 undo: UndoManager::new(&mut doc, UndoOptions::default()),
                 doc,
                 clipboard: None,
@@ -60,6 +69,7 @@ impl Run {
                 future: Vec::new(),
                 is_alone: true,
             };
+            user.look();
             user.expect(&script.start, "the start")?;
             users.push(user);
         }
@@ -68,7 +78,7 @@ impl Run {
 
     /// What a user chooses the next action from.
     pub(super) fn desk(&self, user: usize) -> (Value, Clipboard) {
-        (self.users[user].view(), self.users[user].clipboard.clone())
+        (self.users[user].sight.value.clone(), self.users[user].clipboard.clone())
     }
 
     pub(super) fn step(&mut self, index: usize, step: &Step) -> Checked {
@@ -85,6 +95,7 @@ impl Run {
             Step::Restore(nth) => user.restore(*nth, self.now)?,
             Step::EmptyTrash => {
                 user.doc.transact(self.now, |tx| tx.empty_trash(u64::MAX));
+                user.look();
                 user.expect(&before.value, "emptying the trash")?;
                 // Emptying cannot be undone, so the steps that need the trash are void.
                 user.forget_steps();
@@ -119,11 +130,12 @@ impl Run {
         for action in actions {
             let user = &mut self.users[index];
             let before = user.sight();
-            let Some((after, written)) = user.apply(&self.script.schema, action, &before.value) else { continue };
+            let Some((after, written)) = user.apply(action, &before.value) else { continue };
             self.note(index, action, &before, (&after, &written));
 
             let user = &mut self.users[index];
             self.app.make(&mut user.doc, &open, action, (&after, &written)).map_err(unreadable)?;
+            user.look();
             user.expect(&after, "the edit")?;
             let sight = user.sight();
             self.ledger.note_removals(&mut user.knowledge, &before, &sight);
@@ -131,7 +143,7 @@ impl Run {
             if ids(new).iter().any(|(_, id)| before.holders_of(id) > 0) {
                 self.ledger.allow_late_edits(&mut user.knowledge, new, &sight.value);
             }
-            if self.script.mode.is_declared() {
+            if self.script.mode.is_declared() && !action.edits_in_place() {
                 sight.check_trash(&before.value, &after)?;
             }
         }
@@ -167,6 +179,9 @@ impl Run {
                 ledger.allow_copy(new);
             }
         }
+        if action.edits_in_place() {
+            ledger.allow_move(route(&before.value, written), route(after, written));
+        }
         ledger.allow_returns(before, after, written);
         let has_bits = |value: &Value| tokens(value).iter().any(|token| matches!(token, Token::Bit(_)));
         let old = before.value.pointer(&pointer(&action.path)).unwrap_or(&Value::Null);
@@ -187,6 +202,7 @@ impl Run {
         require(has_step == wanted.is_some(), Law::PlainData, || "the number of undo steps is wrong".into())?;
         if let Some(wanted) = wanted {
             to.push(before.value.clone());
+            user.look();
             user.expect(&wanted, if is_undo { "the undo" } else { "the redo" })?;
         }
         self.account(index, &before)
@@ -198,6 +214,7 @@ impl Run {
         let author = if is_new_session { ReplicaId::from_u128(self.now.into()) } else { user.doc.author() };
         user.undo.pause(&mut user.doc);
         user.doc = form.reload(&user.doc, author).map_err(unreadable)?;
+        user.look();
         let (old, new) = (before.to_string(), user.sight().to_string());
         require(old == new, Law::PlainData, || format!("loading gives {new} instead of {old}"))?;
 
@@ -205,6 +222,7 @@ impl Run {
             // An app passes its initial content at every start.
             if self.script.is_initial {
                 self.app.initialize(&mut user.doc, &self.script.start).map_err(unreadable)?;
+                user.look();
             }
             user.undo = UndoManager::new(&mut user.doc, UndoOptions::default());
             user.forget_steps();
@@ -221,7 +239,10 @@ impl Run {
         let user = &mut self.users[to];
         let version = user.doc.version().clone();
         user.doc.apply(&delta).map_err(unreadable)?;
-        user.is_alone &= *user.doc.version() == version;
+        if *user.doc.version() != version {
+            user.is_alone = false;
+            user.look();
+        }
         user.knowledge.receive(&knowledge);
         self.check(to)
     }
@@ -248,25 +269,29 @@ impl Run {
 }
 
 impl User {
-    fn view(&self) -> Value {
-        read(json!(self.doc.value()))
+    fn sight(&self) -> Rc<Sight> {
+        Rc::clone(&self.sight)
     }
 
-    fn sight(&self) -> Sight {
+    /// Reads the document after a change.
+    fn look(&mut self) {
         let trash = self.doc.trash().into_iter().map(|entry| json!(entry.value));
         let mut conflicts = Vec::new();
-        for loser in self.doc.conflicts().into_iter().flat_map(|conflict| conflict.losers) {
+        let listed = if self.is_alone { Vec::new() } else { self.doc.conflicts() };
+        for loser in listed.into_iter().flat_map(|conflict| conflict.losers) {
             // A map or list is reported as a string of JSON.
             let value = json!(loser.value);
             let container = value.as_str().and_then(|text| serde_json::from_str(text).ok());
             conflicts.push(container.unwrap_or(value));
         }
-        Sight { value: self.view(), trash: trash.collect(), conflicts: conflicts.into() }
+        let value = read(json!(self.doc.value()));
+        self.sight = Rc::new(Sight { value, trash: trash.collect(), conflicts: conflicts.into() });
     }
 
     fn expect(&self, wanted: &Value, step: &str) -> Checked {
-        let shown = self.view();
-        require(!self.is_alone || shown == *wanted, Law::PlainData, || format!("{step} gives {shown} instead of {wanted}"))
+        let shown = &self.sight.value;
+        let is_right = self.schema.known(shown) == self.schema.known(wanted);
+        require(!self.is_alone || is_right, Law::PlainData, || format!("{step} gives {shown} instead of {wanted}"))
     }
 
     fn forget_steps(&mut self) {
@@ -276,20 +301,28 @@ impl User {
     }
 
     /// What an action does to plain data, unless it does not fit the value or the schema.
-    fn apply(&mut self, schema: &Type, action: &Action, before: &Value) -> Option<(Value, Path)> {
+    fn apply(&mut self, action: &Action, before: &Value) -> Option<(Value, Path)> {
+        let schema = &self.schema;
         if let (Edit::Paste, Some((from, _))) = (&action.edit, &self.clipboard) {
             (schema.at(from) == schema.at(&action.path)).then_some(())?;
+        }
+        if let Edit::Move(from) = &action.edit {
+            // A text of the initial content is a plain string until its first edit.
+            let may_be_text = *schema.at(from)? == Type::Text && !self.is_initial;
+            let is_plain = before.pointer(&pointer(from))?.is_string() && !may_be_text;
+            (!is_plain).then_some(())?;
         }
         action.apply(before, &mut self.clipboard)
     }
 
     fn restore(&mut self, nth: usize, now: u64) -> Checked {
         let Some(entry) = self.doc.trash().into_iter().nth(nth) else { return Ok(()) };
-        let before = self.view();
+        let before = self.sight.value.clone();
         match self.doc.transact(now, |tx| tx.restore_from_trash(&entry.id)) {
             Err(MoveError::NoOrigin) => return self.expect(&before, "a refused restore"),
             result => result.map_err(unreadable)?,
         }
+        self.look();
         if !self.is_alone {
             return Ok(());
         }
@@ -305,7 +338,7 @@ impl User {
                 .for_each(|(filled, _)| rest = filled);
         }
         let is_right = restored == Some(json!(entry.value)) && read(rest) == before;
-        require(is_right, Law::PlainData, || format!("restoring {} in {before} gives {}", entry.value, self.view()))
+        require(is_right, Law::PlainData, || format!("restoring {} in {before} gives {}", entry.value, self.sight.value))
     }
 }
 

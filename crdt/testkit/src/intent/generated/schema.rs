@@ -121,6 +121,21 @@ impl Type {
         matches!(self.present(), Type::Object { .. }) && self.part(VARIANTS[0]).is_some()
     }
 
+    /// A value without the fields that this type lacks. A record that comes back from the trash keeps those.
+    pub(super) fn known(&self, value: &Value) -> Value {
+        let known = |key: &str, part: &Value| match self.part(key) {
+            Some(ty) => Some(ty.known(part)),
+            None => (*self == Type::Set || key == "id" || key == "kind" && self.is_union()).then(|| part.clone()),
+        };
+        match value {
+            Value::Array(elements) => elements.iter().filter_map(|element| known("", element)).collect(),
+            Value::Object(entries) => {
+                entries.iter().filter_map(|(key, entry)| Some((key.clone(), known(key, entry)?))).collect()
+            }
+            scalar => scalar.clone(),
+        }
+    }
+
     pub(super) fn shape(&self, mode: Mode) -> Shape {
         let shape = if mode.is_declared() { Shape::new().declared() } else { Shape::new() };
         self.add_rules(shape, "", matches!(mode, Mode::Movable | Mode::DeclaredMovable))

@@ -242,13 +242,18 @@ impl Place<'_> {
     /// Checks that a record would be shown in this map or list.
     pub(crate) fn check_move(&self, record: NodeIdx) -> Result<(), MoveError> {
         let (state, path) = (self.state(), self.path());
-        if state.nodes().shown_upwards(self.number()).any(|above| above == record) {
+        if self.is_inside(record) {
             return Err(MoveError::IntoItself);
         }
         if state.pointer(&path).is_none() || !state.is_in_view(&path) {
             return Err(MoveError::NoDestination);
         }
         if fits_at(state.nodes(), record, self.depth() + 1) { Ok(()) } else { Err(MoveError::TooDeep) }
+    }
+
+    /// Whether this place is a record, or is shown in it.
+    pub(crate) fn is_inside(&self, record: NodeIdx) -> bool {
+        self.nodes().shown_upwards(self.number()).any(|above| above == record)
     }
 
     /// Whether a record is at a destination in this map or list already.

@@ -1,0 +1,110 @@
+//! Completes a drag that has written its new list first, and removes the original only afterwards.
+//!
+//! Nothing in the two writes says that they belong together, and two records may have one id by design. So the
+//! original takes the place of its copy only if the copy is still just that.
+
+use crdt_core::context::DotRanges;
+use crdt_core::{Dot, Span};
+
+use super::namesakes::Namesakes;
+use super::records::Records;
+use super::revival::{TrashIndex, keep_unseen, replace_copy};
+use crate::api::doc::new_records::NewRecord;
+use crate::api::edit::MapMut;
+use crate::reconcile::shape::Shape;
+use crate::reconcile::write::{Mode, write_node};
+use crate::state::State;
+use crate::state::path::Path;
+use crate::value::Value;
+use crate::value::convert::ValueError;
+use crate::value::convert::node::Node;
+
+/// Puts each record that a write has deleted in place of the copy that an earlier write has made of it. `start` is the
+/// last event before the write.
+pub(super) fn replace_earlier_copies(
+    map: &mut MapMut<'_>,
+    records: &Records,
+    start: Dot,
+) -> Result<(), ValueError> {
+    let state = map.0.state();
+    let events = Span { replica: start.replica, after: start.seq, to: state.next_event(0).seq };
+    let mut trash = TrashIndex::new(state, state.nodes().moved_by(&DotRanges::of(events)));
+    if trash.is_empty() {
+        return Ok(());
+    }
+    let copies = map.0.new_records().all();
+    let mut drags = Vec::new();
+    for (age, copy) in copies.iter().enumerate() {
+        let state = map.0.state();
+        let Some(value) = state.value_of(&copy.home).filter(|_| state.shows(&copy.home)) else { continue };
+        let mut new = Node::of_value(&value);
+        let Some(id) = records.id(&value) else { continue };
+        // The answers of a deleted room go to the trash with it.
+        let Some(original) = trash.take(state, id, &new, false) else { continue };
+        // Deleting the later of two records only takes a duplicate away.
+        let is_later = copies[..=age].iter().any(|later| later.home == original);
+        if is_later || !is_untouched(state, copy, &original) {
+            continue;
+        }
+        let mut written = Vec::new();
+        state.for_each_event(&copy.home, &mut |event| written.push(event));
+        let late = written.into_iter().min().and_then(|read_at| state.graph().unseen_by(read_at));
+        keep_unseen(state, &original, &mut new, &late.into_iter().flatten().collect());
+        // Within one transaction, the app may also change what it drags, such as the status of a card.
+        let is_one_action = copy.end.is_none();
+        if is_one_action || state.value_of(&original).is_some_and(|stored| is_copy_of(&new, &stored)) {
+            drags.push((copy, original, id.1.clone(), new));
+        }
+    }
+    if drags.is_empty() {
+        return Ok(());
+    }
+
+    let document = map.0.state().value();
+    let shown = Namesakes::of(&document, records);
+    for (copy, original, id, new) in drags {
+        if !shown.exceed(1, &id, &new) && replace_copy(&mut map.0, &copy.home, &original).is_some() {
+            write_node(&mut MapMut(map.0.at(&original)), &[], new, &Shape::new(), Mode::Reconcile)?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether the copy holds nothing that its plain value lacks, and this replica has edited neither record since.
+fn is_untouched(state: &State, copy: &NewRecord, original: &Path) -> bool {
+    let mut is_edited = false;
+    for home in [&copy.home, original] {
+        state.for_each_event(home, &mut |event| {
+            is_edited |= copy.end.is_some_and(|end| event.replica == end.replica && event.seq > end.seq);
+        });
+    }
+    let has_formatting = state.texts_within(&copy.home).any(|(text, _)| state.marks_of(&text).is_some());
+    !is_edited && !has_formatting && !state.is_shared(&copy.home, &[state.author()])
+}
+
+/// Whether an app can have read `copy` from `stored`. It adds empty values for the fields that the document lacks.
+fn is_copy_of(copy: &Node, stored: &Value) -> bool {
+    match (copy, stored) {
+        (Node::Map(entries, absent, _), Value::Map(stored)) => {
+            let is_read = |(key, entry): (&String, &Node)| match stored.get(key) {
+                Some(stored) => is_copy_of(entry, stored),
+                None => is_empty(entry),
+            };
+            entries.iter().all(is_read)
+                && stored.keys().all(|key| entries.contains_key(key) || !absent.deletes(key))
+        }
+        (Node::List(elements, _), Value::List(stored)) => {
+            elements.len() == stored.len()
+                && elements.iter().zip(stored).all(|(element, stored)| is_copy_of(element, stored))
+        }
+        _ => copy.matches(stored),
+    }
+}
+
+fn is_empty(node: &Node) -> bool {
+    match node {
+        Node::Scalar(scalar, _) => scalar.is_blank(),
+        Node::List(elements, _) => elements.is_empty(),
+        Node::Map(entries, ..) => entries.values().all(is_empty),
+    }
+}
