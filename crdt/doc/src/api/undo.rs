@@ -254,7 +254,7 @@ pub(crate) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         Inverse::RestoreKey { .. } | Inverse::Record { .. } => false,
         _ => inverse.target().is_some_and(|(path, _)| ids.restoration().has_yielded(path)),
     };
-    if is_in_yielded_key {
+    if is_in_yielded_key || inverse.target().is_some_and(|(path, _)| ids.is_abandoned(path)) {
         return;
     }
     let is_of_others = inverse.restored_event().is_some_and(|event| ids.is_of_others(event));
@@ -291,7 +291,7 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             }
             place.into_text().put_marks(marks);
         }),
-        Inverse::Clear { path } => with_place(tx, &path, ids, |mut place| place.clear()),
+        Inverse::Clear { path } => with_place(tx, &path, ids, |mut place| place.clear_for_undo()),
         // A rebase repeats a write as it was made, while an undo spares what others have written.
         Inverse::Leaf(path, write) => with_place(tx, &path, ids, |mut place| match write {
             LeafWrite::Put(value) => place.put(value),
@@ -362,6 +362,18 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             if is_taken(tx, &path, generation, ids) =>
         {
             ids.restoration().note_yielded_key(path);
+        }
+        Inverse::Existence { path, edit: edit @ (Existence::Created | Existence::DeleteKey(_)) } => {
+            let mut abandoned = None;
+            with_place(tx, &path, ids, |mut place| {
+                abandoned = place.yield_to_rival();
+                if abandoned.is_none() {
+                    edit.run(place);
+                }
+            });
+            if let Some((map, name)) = abandoned {
+                ids.note_abandoned(map, name);
+            }
         }
         Inverse::Existence { path, edit } => with_place(tx, &path, ids, |place| edit.run(place)),
         Inverse::RemoveElement { list, element } => {

@@ -61,7 +61,10 @@ enum Step {
     Restore(usize),
     EmptyTrash,
     /// Saves and loads the document. A new session also has another replica id, and no undo steps.
-    Reload { form: Form, is_new_session: bool },
+    Reload {
+        form: Form,
+        is_new_session: bool,
+    },
     /// Receives what another user has.
     Merge(usize),
 }
@@ -101,6 +104,9 @@ impl Script {
         let schema = Type::draw(random);
         let mode = random.one_of(&Mode::WEIGHTED);
         let users = if mode.is_declared() { random.one_of(&[1, 2, 2, 3]) } else { 1 };
+        if users > 1 {
+            fresh.keep_types_apart();
+        }
         let start = fresh.value(&schema, random);
         let has_structs = random.one_in(2);
         let is_initial = random.one_in(3);

@@ -18,7 +18,7 @@ use crate::state::container::Container;
 use crate::state::generation::Generation;
 use crate::state::list::PLACEHOLDER;
 use crate::state::nodes::{Bounds, NodeIdx, Nodes};
-use crate::state::path::{ContainerType, Key, Name};
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::Scalar;
 
 /// What an undo is about to restore under a key.
@@ -40,7 +40,7 @@ impl Existence {
         match (self, key.item_name()) {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
-            (Existence::Created | Existence::DeleteKey(_), ..) if place.yield_to_rival() => {}
+            (Existence::Unkept, ..) => place.undoable(|place| Some(Inverse::Clear { path: place.path() })),
             (Existence::Created, ..) => place.undoable(|place| Some(Existence::Uncreated.at(place.path()))),
             (Existence::Uncreated, ..) => place.undoable(|place| Some(Existence::Created.at(place.path()))),
             (Existence::DeleteKey(created), _) => {
@@ -207,14 +207,15 @@ impl Place<'_> {
     }
 
     /// Takes back the generation that this replica has started for a new record, if that hides a value which another
-    /// replica has created concurrently. This place is the generation register. Returns whether it has done so.
-    fn yield_to_rival(&mut self) -> bool {
-        let Some(event) = self.generation_over_rival() else { return false };
+    /// replica has created concurrently. This place is the generation register. Returns the map, and the name
+    /// that it has given up.
+    pub(crate) fn yield_to_rival(&mut self) -> Option<(Path, Name)> {
+        let event = self.generation_over_rival()?;
+        let map = self.nodes().parent(self.node)?;
+        let name = self.nodes().view(map).current_name(self.key().name.as_str()?);
         self.touch_generation();
         self.retract(event);
-        // A redo has to leave the other's record alone.
-        self.undoable(|place| Some(Existence::Created.at(place.path())));
-        true
+        Some((self.nodes().path(map), name))
     }
 
     fn generation_over_rival(&self) -> Option<Dot> {
@@ -443,6 +444,15 @@ impl Place<'_> {
             });
             self.mutate(Container::mark);
         }
+    }
+
+    /// Clears the container at this place for an undo.
+    pub(crate) fn clear_for_undo(&mut self) {
+        let is_placeholder = self.is(ContainerType::EmptyList) || self.is(ContainerType::EmptyMap);
+        if is_placeholder && self.container().is_none() {
+            self.undoable(|place| Some(Existence::Unkept.at(place.path())));
+        }
+        self.clear();
     }
 
     /// Keeps a list or map under a key of this map that is about to lose entries. An undo leaves its placeholder,

@@ -19,6 +19,7 @@ pub(crate) struct Site {
     pub(crate) name: Name,
     /// The placeholder of the element before it.
     pub(crate) left: Option<Dot>,
+    pub(crate) is_home: bool,
     /// Whether the list or map was in the trash then, as when a record has come back from there by its id.
     pub(crate) is_in_trash: bool,
 }
@@ -48,7 +49,7 @@ impl Site {
             _ => None,
         };
         let is_in_trash = nodes.trashed_around(slot.parent).is_some();
-        Some(Site { parent, name: slot.name, left, is_in_trash })
+        Some(Site { parent, name: slot.name, left, is_home: !nodes.is_away(record), is_in_trash })
     }
 
     /// Whether the list or map, which is at a path now, can take the record again.
@@ -110,12 +111,16 @@ impl Departures {
         let number = |path: &Path| state.nodes().number_at(&current(path));
         let mut homeless = Vec::new();
         let mut restores_containers = false;
+        let mut reopened_keys = Vec::new();
         let mut pending: Vec<&Inverse> = step.iter().collect();
         while let Some(inverse) = pending.pop() {
             match inverse {
                 Inverse::All(all) => pending.extend(all),
                 Inverse::RestoreElement { .. } => restores_containers = true,
-                Inverse::RestoreKey { content, .. } => restores_containers |= !content.is_empty(),
+                Inverse::RestoreKey { path, content, .. } => {
+                    restores_containers |= !content.is_empty();
+                    reopened_keys.push(path);
+                }
                 Inverse::RemoveElement { list, element } => {
                     let guest =
                         number(list).and_then(|list| state.nodes().guest(list, &Name::Item(*element)));
@@ -129,7 +134,7 @@ impl Departures {
                     (RecordEdit::Delete, record) => departures.extend(record),
                     (RecordEdit::Put(site), _) if site.parent.is_bin() => {}
                     (RecordEdit::Put(site), record) if !site.is_open(state, &current(&site.parent)) => {
-                        homeless.extend(record);
+                        homeless.extend(record.map(|record| (record, &site.parent)));
                     }
                     _ => {}
                 },
@@ -137,8 +142,13 @@ impl Departures {
             }
         }
         // The old place of these records is gone, so they stay, unless the step itself brings that back.
-        if !restores_containers {
-            departures.retain(|record| !homeless.contains(record));
+        for (record, place) in homeless {
+            let is_reopened = place.generation_registers().any(|key| reopened_keys.contains(&&key));
+            let in_trash = number(place).and_then(|place| state.nodes().trashed_around(place));
+            let leaves_trash = in_trash.is_some_and(|around| departures.contains(&around));
+            if !restores_containers && !is_reopened && !leaves_trash {
+                departures.remove(&record);
+            }
         }
         Departures(departures)
     }
@@ -180,7 +190,9 @@ impl Departures {
         // An undo cannot always give a record its old slot, but one that it has brought back is a part of the value again.
         let is_back = |record: &NodeIdx| {
             let is_stored_here = absentees.contains(record) || inner_absentees.contains(record);
-            is_stored_here && is_moved_by_undo(*record) && (guests.contains(record) || nodes.is_trashed(*record))
+            is_stored_here
+                && is_moved_by_undo(*record)
+                && (guests.contains(record) || nodes.is_trashed(*record))
         };
         // A record that had left before the step is none of its business, such as an earlier entry under the same key.
         let has_left_since =
@@ -188,6 +200,7 @@ impl Departures {
         // An undo removes field by field what its step has created, but a redo only deletes what is there.
         let edited = absentees.iter().chain(inner_absentees.iter().filter(|_| direction == Direction::Undo));
         let mut records = guests.iter().chain(edited.filter(has_left_since));
-        records.any(|record| !self.0.contains(record) && nodes.shown_in(*record).is_some() && !is_back(record))
+        records
+            .any(|record| !self.0.contains(record) && nodes.shown_in(*record).is_some() && !is_back(record))
     }
 }

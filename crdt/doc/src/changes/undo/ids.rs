@@ -32,6 +32,8 @@ pub(crate) struct IdMap {
     revived: SortedMap<Dot, Revived>,
     /// The deleted keys that were restored: the path of the map and the new name of each.
     keys: SortedSet<(Path, Name)>,
+    /// The new values whose undo has left their keys to concurrent ones: the path of the map and the name of each.
+    abandoned: Vec<(Path, Name)>,
     /// The marks that have been undone, and those that undoing and redoing wrote.
     own_marks: DotRanges,
     /// The replica ids under which the document has written the steps.
@@ -239,6 +241,18 @@ impl IdMap {
             let name = state.current_name(&map, key);
             self.keys.insert((map, name));
         }
+    }
+
+    pub(crate) fn note_abandoned(&mut self, map: Path, name: Name) {
+        self.abandoned.push((map, name));
+    }
+
+    /// Whether a path leads into a value that has given way. A redo there would edit the value of another user.
+    pub(crate) fn is_abandoned(&self, path: &Path) -> bool {
+        self.abandoned.iter().any(|(map, name)| {
+            let below = path.keys().strip_prefix(map.keys()).and_then(<[Key]>::first);
+            below.is_some_and(|key| key.name == *name)
+        })
     }
 
     fn container_of(&self, copy: Dot) -> Option<&Path> {

@@ -126,6 +126,9 @@ pub(crate) enum ElementContent {
 pub(crate) enum Existence {
     /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
     Keep,
+    /// Records that a list or map was removed while it had no placeholder. It may get one after a redo, which the next undo
+    /// has to remove. The path leads to the placeholder.
+    Unkept,
     /// Gives a key of a restored map its former generation, unless it has one. The path leads to the key's generation
     /// register.
     Resume(Generation),

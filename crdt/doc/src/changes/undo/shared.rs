@@ -19,9 +19,16 @@ pub(crate) enum Direction {
     Redo,
 }
 
-/// Each record is a name in a map, list or tree. The name of a key stands for all its generations.
+/// Each record is a name in a map, list or tree.
 #[derive(Debug, Default)]
-pub(crate) struct SharedRecords(SortedSet<(Path, Name)>);
+pub(crate) struct SharedRecords {
+    /// The name of a key stands for all its generations.
+    shared: SortedSet<(Path, Name)>,
+    /// The new records that go to the trash as they are. Other records may have been created under the same key.
+    discarded: SortedSet<(Path, Name)>,
+    /// Their keys, without a generation.
+    discarded_keys: SortedSet<(Path, Name)>,
+}
 
 impl SharedRecords {
     /// Finds the records of a step, before any of its inverses has run.
@@ -76,7 +83,7 @@ impl SharedRecords {
         }
         let is_there = || state.pointer(&parent.child(Key::new(name.clone(), ContainerType::Map))).is_some();
         if state.any_event_under(&parent, &name, is_of_others) && is_there() {
-            self.0.insert((parent, name.without_generation()));
+            self.shared.insert((parent, name.without_generation()));
         }
     }
 
@@ -102,10 +109,10 @@ impl SharedRecords {
                 && let Some((stored_in, key)) = home.parent()
                 && state.is_shared(&home, ids.authors())
             {
-                self.0.insert((stored_in.into(), key.name.without_generation()));
-                self.0.insert((parent, name));
+                self.shared.insert((stored_in.into(), key.name.without_generation()));
+                self.shared.insert((parent, name));
             } else if departures.would_strand(state, (&parent, &name), direction, ids) {
-                self.0.insert((parent, name.without_generation()));
+                self.shared.insert((parent, name.without_generation()));
             }
         });
     }
@@ -117,14 +124,15 @@ impl SharedRecords {
                 && let Some(home) = target(inverse, state, ids)
                 && let Some((parent, key)) = home.parent()
             {
-                self.0.insert((parent.into(), key.name.without_generation()));
+                self.discarded.insert((parent.into(), key.name.clone()));
+                self.discarded_keys.insert((parent.into(), key.name.without_generation()));
             }
         }
     }
 
     /// Drops the parts of an inverse that edit one of the records.
     pub(crate) fn spare(&self, inverse: Inverse, state: &State, ids: &IdMap) -> Option<Inverse> {
-        if self.0.is_empty() {
+        if self.shared.is_empty() && self.discarded.is_empty() {
             return Some(inverse);
         }
         if let Inverse::All(all) = inverse {
@@ -137,10 +145,21 @@ impl SharedRecords {
             return Some(inverse);
         }
         let path = target(&inverse, state, ids)?;
-        let is_shared = |(depth, key): (usize, &Key)| {
-            self.0.contains(&(Path::from(&path.keys()[..depth]), key.name.without_generation()))
-        };
-        (!path.keys().iter().enumerate().any(is_shared)).then_some(inverse)
+        // A value that the new record has replaced comes back once that is in the trash.
+        let restores_value = matches!(&inverse, Inverse::RestoreKey { content, .. } if !content.is_empty());
+        for (depth, key) in path.keys().iter().enumerate() {
+            let parent = Path::from(&path.keys()[..depth]);
+            let any_generation = (parent.clone(), key.name.without_generation());
+            let is_discarded = if key.ty == ContainerType::Generation {
+                !restores_value && self.discarded_keys.contains(&any_generation)
+            } else {
+                self.discarded.contains(&(parent, key.name.clone()))
+            };
+            if is_discarded || self.shared.contains(&any_generation) {
+                return None;
+            }
+        }
+        Some(inverse)
     }
 }
 

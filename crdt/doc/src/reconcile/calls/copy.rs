@@ -90,9 +90,7 @@ fn insert(list: &mut ListMut<'_>, index: usize, copy: &Part) -> Result<(), Value
 
 fn replace(map: &mut MapMut<'_>, key: &str, copy: &Part) -> Result<(), ValueError> {
     check_depth(map.0.depth() + 1 + copy.height(false))?;
-    if let Some(old) = declared_record(&map.0, &Name::from(key)) {
-        map.0.at(&old).trash();
-    }
+    map.0.trash_replaced(key);
     let is_new = map::shown_type(map, key).is_none();
     // Otherwise the texts and counters of two concurrent copies would add up.
     map.0.replace_key(key);

@@ -48,7 +48,9 @@ pub(crate) fn write(
     let mut old = old.filter(|_| mode != Mode::Insert || !is_element);
     // Reconciling edits the record at its path, even its id, unless the new value cannot continue it.
     let is_replaced = |old: &&Value| !matches!(new, Node::Map(..)) || !new.matches(old) && new.replaces(old);
-    if let Some(value) = old.filter(|old| mode != Mode::Reconcile || old.as_map().is_some() && is_replaced(old)) {
+    if let Some(value) =
+        old.filter(|old| mode != Mode::Reconcile || old.as_map().is_some() && is_replaced(old))
+    {
         let is_other = write.records.id(value) != write.records.id(&new.to_value());
         if is_other && !keys.is_empty() && write.records.is_record(&[], value) && write.trash(map, value) {
             mode = Mode::Insert;
@@ -238,7 +240,10 @@ impl Write {
             if !outermost.is_some_and(|outer| keys.starts_with(outer))
                 && replaced.and_then(Value::as_scalar).is_none()
             {
-                map.0.at(&home).trash_on_undo();
+                // A stub is nothing that a user would want back.
+                if self.returning.iter().all(|(stub, ..)| stub != keys) {
+                    map.0.at(&home).trash_on_undo();
+                }
                 outermost = Some(keys);
             }
             // An app does not drag a record by making another one around it.

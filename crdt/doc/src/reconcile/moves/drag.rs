@@ -8,14 +8,13 @@ use crdt_core::{Dot, Span};
 
 use super::namesakes::Namesakes;
 use super::records::Records;
-use super::revival::{TrashIndex, keep_unseen, replace_copy};
+use super::revival::{TrashIndex, is_copy_of, keep_unseen, replace_copy};
 use crate::api::doc::new_records::NewRecord;
 use crate::api::edit::MapMut;
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::state::State;
 use crate::state::path::Path;
-use crate::value::Value;
 use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
 
@@ -80,31 +79,4 @@ fn is_untouched(state: &State, copy: &NewRecord, original: &Path) -> bool {
     }
     let has_formatting = state.texts_within(&copy.home).any(|(text, _)| state.marks_of(&text).is_some());
     !is_edited && !has_formatting && !state.is_shared(&copy.home, &[state.author()])
-}
-
-/// Whether an app can have read `copy` from `stored`. It adds empty values for the fields that the document lacks.
-fn is_copy_of(copy: &Node, stored: &Value) -> bool {
-    match (copy, stored) {
-        (Node::Map(entries, absent, _), Value::Map(stored)) => {
-            let is_read = |(key, entry): (&String, &Node)| match stored.get(key) {
-                Some(stored) => is_copy_of(entry, stored),
-                None => is_empty(entry),
-            };
-            entries.iter().all(is_read)
-                && stored.keys().all(|key| entries.contains_key(key) || !absent.deletes(key))
-        }
-        (Node::List(elements, _), Value::List(stored)) => {
-            elements.len() == stored.len()
-                && elements.iter().zip(stored).all(|(element, stored)| is_copy_of(element, stored))
-        }
-        _ => copy.matches(stored),
-    }
-}
-
-fn is_empty(node: &Node) -> bool {
-    match node {
-        Node::Scalar(scalar, _) => scalar.is_blank(),
-        Node::List(elements, _) => elements.is_empty(),
-        Node::Map(entries, ..) => entries.values().all(is_empty),
-    }
 }

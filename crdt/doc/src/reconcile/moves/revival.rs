@@ -42,7 +42,7 @@ impl TrashIndex {
         self.records.is_empty()
     }
 
-    /// Takes the home of the deleted record that has this id and the type of `new`, unless there are several.
+    /// Takes the home of the deleted record that has this id and the type of `new`, if it is certain which one that is.
     pub(super) fn take(
         &mut self,
         state: &State,
@@ -62,14 +62,49 @@ impl TrashIndex {
         let homes = by_id.get_mut(&id.to_string())?;
         let is_deleted = |home: &Path| state.is_kept(home) && !deletions(state, home).is_empty();
         let fits = |home: &Path| state.value_of(home).is_some_and(|old| is_alike(&old, new));
-        let mut candidates = homes.iter().filter(|record| is_deleted(&record.home) && fits(&record.home));
-        let found = candidates.next().filter(|record| may_be_part || !record.is_part)?.home.clone();
-        // A record whose cut has lost against a drag is listed by itself, and again inside its column.
-        if candidates.any(|other| other.home != found) {
+        let candidates =
+            Vec::from_iter(homes.iter().filter(|record| is_deleted(&record.home) && fits(&record.home)));
+        let time = |record: &Deleted| deletions(state, &record.home).first().map(|(event, at)| (*at, *event));
+        let latest = *candidates.iter().max_by_key(|record| time(record))?;
+        let found = latest.home.clone();
+        // Among several, only a cut and paste is certain: this replica writes just what it has deleted last.
+        let is_pasted = || {
+            let is_own = time(latest).is_some_and(|(_, event)| event.replica == state.author());
+            is_own && !latest.is_part && state.value_of(&found).is_some_and(|stored| is_copy_of(new, &stored))
+        };
+        let is_certain = candidates.iter().all(|other| other.home == found) || is_pasted();
+        if !is_certain || latest.is_part && !may_be_part {
             return None;
         }
         homes.retain(|record| record.home != found);
         Some(found)
+    }
+}
+
+/// Whether an app can have read `copy` from `stored`. It adds empty values for the fields that the document lacks.
+pub(super) fn is_copy_of(copy: &Node, stored: &Value) -> bool {
+    match (copy, stored) {
+        (Node::Map(entries, absent, _), Value::Map(stored)) => {
+            let is_read = |(key, entry): (&String, &Node)| match stored.get(key) {
+                Some(stored) => is_copy_of(entry, stored),
+                None => is_empty(entry),
+            };
+            entries.iter().all(is_read)
+                && stored.keys().all(|key| entries.contains_key(key) || !absent.deletes(key))
+        }
+        (Node::List(elements, _), Value::List(stored)) => {
+            elements.len() == stored.len()
+                && elements.iter().zip(stored).all(|(element, stored)| is_copy_of(element, stored))
+        }
+        _ => copy.matches(stored),
+    }
+}
+
+fn is_empty(node: &Node) -> bool {
+    match node {
+        Node::Scalar(scalar, _) => scalar.is_blank(),
+        Node::List(elements, _) => elements.is_empty(),
+        Node::Map(entries, ..) => entries.values().all(is_empty),
     }
 }
 

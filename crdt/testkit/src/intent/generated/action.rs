@@ -57,7 +57,8 @@ impl Action {
     /// Reconciling a record at its own path edits that record, even if that changes its id.
     pub(super) fn edits_in_place(&self) -> bool {
         let depth = self.path.len();
-        matches!(self.edit, Edit::Set(Value::Object(_))) && [Way::Reconcile(depth), Way::Update(depth)].contains(&self.way)
+        matches!(self.edit, Edit::Set(Value::Object(_)))
+            && [Way::Reconcile(depth), Way::Update(depth)].contains(&self.way)
     }
 
     /// Returns the value after this action, and the path of what it has written. A script that is being shrunk has
@@ -185,7 +186,9 @@ pub(super) fn parts(value: &Value) -> Vec<(Path, &Value)> {
         let below = |key: String| [&path[..], &[key]].concat();
         match part {
             Value::Array(list) => {
-                found.extend(list.iter().enumerate().map(|(index, element)| (below(index.to_string()), element)));
+                found.extend(
+                    list.iter().enumerate().map(|(index, element)| (below(index.to_string()), element)),
+                );
             }
             Value::Object(map) => found.extend(map.iter().map(|(key, entry)| (below(key.clone()), entry))),
             _ => {}

@@ -44,7 +44,9 @@ impl App {
             }
             let shape = self.shape.at(&path);
             if self.has_structs {
-                return Ok(tx.update_with(&path, &shape, |old: &mut Structs| old.0.clone_from(wanted(&path)))?);
+                return Ok(
+                    tx.update_with(&path, &shape, |old: &mut Structs| old.0.clone_from(wanted(&path)))?
+                );
             }
             return Ok(tx.update_with(&path, &shape, |old: &mut Value| old.clone_from(wanted(&path)))?);
         }
@@ -54,7 +56,8 @@ impl App {
         let value = wanted(&pointer(written));
         if let Edit::Copy(from, suffix) = &action.edit {
             let excerpt = doc.excerpt(&pointer(from)).ok_or("the original is missing")?;
-            let mut new_id = |id: &Scalar| format!("{}{suffix}", json!(id).as_str().unwrap_or_default()).into();
+            let mut new_id =
+                |id: &Scalar| format!("{}{suffix}", json!(id).as_str().unwrap_or_default()).into();
             return Ok(open.edit(doc).insert_copy(&path, &excerpt, &mut new_id)?);
         }
         let tx = &mut open.edit(doc);
@@ -84,14 +87,18 @@ impl Serialize for Typed<'_> {
         let part = |value| Typed { value, ..*self };
         match self.value {
             Value::Array(elements) => serializer.collect_seq(elements.iter().map(part)),
-            Value::Object(entries) if self.has_structs && FIELDS.iter().any(|name| entries.contains_key(*name)) => {
+            Value::Object(entries)
+                if self.has_structs && FIELDS.iter().any(|name| entries.contains_key(*name)) =>
+            {
                 let mut fields = serializer.serialize_struct("Object", entries.len())?;
                 for name in FIELDS.into_iter().filter(|name| entries.contains_key(*name)) {
                     fields.serialize_field(name, &part(&entries[name]))?;
                 }
                 fields.end()
             }
-            Value::Object(entries) => serializer.collect_map(entries.iter().map(|(key, entry)| (key, part(entry)))),
+            Value::Object(entries) => {
+                serializer.collect_map(entries.iter().map(|(key, entry)| (key, part(entry))))
+            }
             scalar => scalar.serialize(serializer),
         }
     }
@@ -124,7 +131,8 @@ pub(super) enum Form {
 }
 
 impl Form {
-    pub(super) const ALL: [Form; 5] = [Form::File, Form::Compatible, Form::Increment, Form::Stored, Form::Compact];
+    pub(super) const ALL: [Form; 5] =
+        [Form::File, Form::Compatible, Form::Increment, Form::Stored, Form::Compact];
 
     pub(super) fn reload(self, doc: &Doc, author: ReplicaId) -> Result<Doc, ApplyError> {
         let delta = match self {

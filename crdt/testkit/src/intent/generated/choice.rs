@@ -107,7 +107,16 @@ impl<'a> Chooser<'a> {
                 (path, Edit::Set(self.fresh.character()))
             }
         };
-        Some(self.by_any_way(path, edit))
+        let mut action = self.by_any_way(path, edit);
+        // Routes name records by their ids, so the ledger cannot follow one whose id is edited.
+        if action.edits_in_place()
+            && self.script.users > 1
+            && let Some(id) = self.view.pointer(&pointer(&action.path)).and_then(|old| old.get("id"))
+            && let Edit::Set(new) = &mut action.edit
+        {
+            new["id"] = id.clone();
+        }
+        Some(action)
     }
 
     fn by_any_way(&mut self, path: Path, edit: Edit) -> Action {

@@ -21,8 +21,8 @@ pub(super) enum Token {
 /// Such as `/rooms/#attic/answers/#alarm/result`.
 pub(super) type Route = String;
 
-/// A route that is longer than this is no place of any schema.
-const MAX_ROUTE: usize = 200;
+/// No schema is deeper than this.
+const MAX_DEPTH: usize = 12;
 
 /// What an app can get from a document.
 #[derive(Default)]
@@ -108,6 +108,14 @@ impl Ledger {
         }
     }
 
+    /// An undo writes deleted characters again, so two users who have deleted the same ones may both do that.
+    pub(super) fn allow_restoring(&mut self, before: &Sight, after: &Value) {
+        let kept = &tokens(&before.value) | &tokens(&before.trash);
+        for token in tokens(after).difference(&kept) {
+            *self.copies.entry(*token).or_default() += 1;
+        }
+    }
+
     /// A record that comes back from the trash keeps the fields that others have edited since its deletion.
     pub(super) fn allow_late_edits(&mut self, user: &mut Knowledge, wanted: &Value, shown: &Value) {
         self.edits += 1;
@@ -131,9 +139,14 @@ impl Ledger {
         for (token, route) in placed_tokens(&sight.value).into_iter().filter(|(token, _)| is_checked(token)) {
             let count = counts.entry(token).or_default();
             *count += 1;
-            let allowed = usize::from(self.places.contains_key(&token)) + self.copies.get(&token).unwrap_or(&0);
-            require(*count <= allowed, Law::NothingIsInvented, || format!("{token:?} is too often in {sight}"))?;
-            let detail = || format!("{token:?} was written at {:?}, and is at {route} in {sight}", self.places[&token]);
+            let allowed =
+                usize::from(self.places.contains_key(&token)) + self.copies.get(&token).unwrap_or(&0);
+            require(*count <= allowed, Law::NothingIsInvented, || {
+                format!("{token:?} is too often in {sight}")
+            })?;
+            let detail = || {
+                format!("{token:?} was written at {:?}, and is at {route} in {sight}", self.places[&token])
+            };
             require(self.may_be_at(token, &route), Law::EditStaysOnItsRecord, detail)?;
         }
         Ok(())
@@ -151,7 +164,10 @@ impl Ledger {
             for (from, to) in &self.moves {
                 let Some(rest) = route.strip_prefix(from) else { continue };
                 let next = format!("{to}{rest}");
-                if (rest.is_empty() || rest.starts_with('/')) && next.len() < MAX_ROUTE && reached.insert(next.clone()) {
+                if (rest.is_empty() || rest.starts_with('/'))
+                    && next.matches('/').count() <= MAX_DEPTH
+                    && reached.insert(next.clone())
+                {
                     pending.push(next);
                 }
             }
@@ -175,7 +191,9 @@ impl Sight {
         let rewritten: Vec<&str> = ids(wanted).into_iter().map(|(_, id)| id).collect();
         let trashed = tokens(&self.trash);
         for (path, id) in ids(before).into_iter().filter(|(_, id)| !rewritten.contains(id)) {
-            let Some(record) = before.pointer(&pointer(&path)).filter(|_| is_record(&path, id)) else { continue };
+            let Some(record) = before.pointer(&pointer(&path)).filter(|_| is_record(&path, id)) else {
+                continue;
+            };
             let is_kept = tokens(&record["title"]).is_subset(&(&trashed | &tokens(wanted)));
             require(is_kept, Law::NothingVanishes, || format!("{record} has skipped the trash in {self}"))?;
         }
@@ -192,7 +210,8 @@ impl std::fmt::Display for Sight {
 /// How many records in a value have the id and the fields of one.
 fn namesakes(value: &Value, record: &Value) -> usize {
     let has_field = |record: &Value, name: &str| VARIANTS.contains(&name) || record.get(name).is_some();
-    let is_alike = |other: &Value| FIELDS.iter().all(|name| has_field(other, name) == has_field(record, name));
+    let is_alike =
+        |other: &Value| FIELDS.iter().all(|name| has_field(other, name) == has_field(record, name));
     let id = record["id"].as_str().unwrap_or_default();
     let holders = parts(value).into_iter().filter(|(path, other)| other["id"] == id && is_record(path, id));
     holders.filter(|(_, other)| is_alike(other)).count()
@@ -230,7 +249,7 @@ pub(super) fn tokens(value: &Value) -> BTreeSet<Token> {
     parts(value).into_iter().flat_map(|(_, part)| tokens_of_scalar(part)).collect()
 }
 
-fn placed_tokens(value: &Value) -> Vec<(Token, Route)> {
+pub(super) fn placed_tokens(value: &Value) -> Vec<(Token, Route)> {
     let mut placed = Vec::new();
     for (path, part) in parts(value) {
         placed.extend(tokens_of_scalar(part).into_iter().map(|token| (token, route(value, &path))));

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::action::{Action, Clipboard, Edit, Path, Way, parts, pointer, remove};
 use super::calls::{App, Form};
-use super::ledger::{Knowledge, Ledger, Route, Sight, Token, ids, is_record, route, tokens};
+use super::ledger::{Knowledge, Ledger, Route, Sight, Token, ids, is_record, placed_tokens, route, tokens};
 use super::schema::{Type, VARIANTS, read};
 use super::{Script, Step};
 use crate::intent::{Checked, Law, require, unreadable};
@@ -120,7 +120,9 @@ impl Run {
         for other in 1..self.users.len() {
             self.merge(other, 0)?;
             let (ours, theirs) = (self.users[0].sight().to_string(), self.users[other].sight().to_string());
-            require(ours == theirs, Law::StaysReadable, || format!("one replica has {ours}, and another {theirs}"))?;
+            require(ours == theirs, Law::StaysReadable, || {
+                format!("one replica has {ours}, and another {theirs}")
+            })?;
         }
         Ok(())
     }
@@ -169,7 +171,8 @@ impl Run {
         };
         if let Some((route_before, from)) = source {
             ledger.allow_move(route_before, route(after, written));
-            let is_named = |id: &str| before.holders_of(id) == 1 && is_record(&from, id) && is_record(written, id);
+            let is_named =
+                |id: &str| before.holders_of(id) == 1 && is_record(&from, id) && is_record(written, id);
             let is_move = match action.edit {
                 Edit::Move(_) if action.way == Way::Direct => return,
                 Edit::Move(_) => new["id"].as_str().is_some_and(is_named),
@@ -178,9 +181,6 @@ impl Run {
             if !is_move {
                 ledger.allow_copy(new);
             }
-        }
-        if action.edits_in_place() {
-            ledger.allow_move(route(&before.value, written), route(after, written));
         }
         ledger.allow_returns(before, after, written);
         let has_bits = |value: &Value| tokens(value).iter().any(|token| matches!(token, Token::Bit(_)));
@@ -203,6 +203,7 @@ impl Run {
         if let Some(wanted) = wanted {
             to.push(before.value.clone());
             user.look();
+            self.ledger.allow_restoring(&before, &user.sight.value);
             user.expect(&wanted, if is_undo { "the undo" } else { "the redo" })?;
         }
         self.account(index, &before)
@@ -262,7 +263,9 @@ impl Run {
         let sight = self.users[index].sight();
         for (path, part) in parts(&sight.value) {
             let Some(ty) = self.script.schema.at(&path) else { continue };
-            require(fits(ty, part), Law::NothingIsInvented, || format!("nobody wrote {part} at {path:?} in {sight}"))?;
+            require(fits(ty, part), Law::NothingIsInvented, || {
+                format!("nobody wrote {part} at {path:?} in {sight}")
+            })?;
         }
         self.ledger.check(&self.users[index].knowledge, &sight)
     }
@@ -291,7 +294,9 @@ impl User {
     fn expect(&self, wanted: &Value, step: &str) -> Checked {
         let shown = &self.sight.value;
         let is_right = self.schema.known(shown) == self.schema.known(wanted);
-        require(!self.is_alone || is_right, Law::PlainData, || format!("{step} gives {shown} instead of {wanted}"))
+        require(!self.is_alone || is_right, Law::PlainData, || {
+            format!("{step} gives {shown} instead of {wanted}")
+        })
     }
 
     fn forget_steps(&mut self) {
@@ -331,14 +336,12 @@ impl User {
         let place = self.doc.locate(&entry.id).unwrap_or_default();
         let path: Path = place.split('/').skip(1).map(str::to_owned).collect();
         let restored = remove(&mut rest, &path);
-        if before.pointer(&place) == Some(&Value::Null) {
-            Action { path, edit: Edit::Insert(Value::Null), way: Way::Direct }
-                .apply(&rest.clone(), &mut None)
-                .into_iter()
-                .for_each(|(filled, _)| rest = filled);
-        }
-        let is_right = restored == Some(json!(entry.value)) && read(rest) == before;
-        require(is_right, Law::PlainData, || format!("restoring {} in {before} gives {}", entry.value, self.sight.value))
+        // It may have taken the place of a null, and brings back its list if an undo has removed that.
+        let is_right =
+            restored == Some(json!(entry.value)) && placed_tokens(&read(rest)) == placed_tokens(&before);
+        require(is_right, Law::PlainData, || {
+            format!("restoring {} in {before} gives {}", entry.value, self.sight.value)
+        })
     }
 }
 
@@ -352,9 +355,9 @@ fn fits(ty: &Type, value: &Value) -> bool {
         Type::List(_) => value.is_array() || value.is_string(),
         Type::Keyed(_) => value.is_object() || value.is_string(),
         Type::Optional(object) => value.is_null() || fits(object, value),
-        Type::Object { has_id, fields } => {
+        Type::Object { id, fields } => {
             let is_needed = |name: &&str| !VARIANTS.contains(name) || value["kind"] == *name;
-            let mut names = fields.iter().map(|(name, _)| *name).filter(is_needed).chain(has_id.then_some("id"));
+            let mut names = fields.iter().map(|(name, _)| *name).filter(is_needed).chain(id.map(|_| "id"));
             names.all(|name| value.get(name).is_some())
         }
     }

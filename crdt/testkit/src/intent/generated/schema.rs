@@ -33,7 +33,11 @@ pub(super) enum Type {
     Keyed(Rc<Type>),
     Optional(Rc<Type>),
     /// A union if it has the fields of the [`VARIANTS`].
-    Object { has_id: bool, fields: Vec<(&'static str, Rc<Type>)> },
+    /// If it has ids, they may start with its number.
+    Object {
+        id: Option<usize>,
+        fields: Vec<(&'static str, Rc<Type>)>,
+    },
 }
 
 /// What the shape says besides the types.
@@ -73,11 +77,12 @@ impl Type {
                 fields.push(("y", Rc::new(Type::Plain)));
                 fields.push(("z", Type::draw_field(random, &objects)));
             }
-            objects.push(Rc::new(Type::Object { has_id: !random.one_in(4), fields }));
+            let id = (!random.one_in(4)).then_some(objects.len());
+            objects.push(Rc::new(Type::Object { id, fields }));
         }
         let names = &["c", "d", "e", "f"][..2 + random.below(3)];
         let fields = names.iter().map(|name| (*name, Type::draw_field(random, &objects))).collect();
-        Type::Object { has_id: false, fields }
+        Type::Object { id: None, fields }
     }
 
     fn draw_field(random: &mut Rng, objects: &[Rc<Type>]) -> Rc<Type> {
@@ -125,7 +130,9 @@ impl Type {
     pub(super) fn known(&self, value: &Value) -> Value {
         let known = |key: &str, part: &Value| match self.part(key) {
             Some(ty) => Some(ty.known(part)),
-            None => (*self == Type::Set || key == "id" || key == "kind" && self.is_union()).then(|| part.clone()),
+            None => {
+                (*self == Type::Set || key == "id" || key == "kind" && self.is_union()).then(|| part.clone())
+            }
         };
         match value {
             Value::Array(elements) => elements.iter().filter_map(|element| known("", element)).collect(),
@@ -150,7 +157,7 @@ impl Type {
             Type::Optional(object) => object.add_rules(shape, pattern, names_movables),
             Type::List(part) | Type::Keyed(part) => {
                 let pattern = format!("{pattern}/*");
-                if names_movables && matches!(**part, Type::Object { has_id: true, .. }) {
+                if names_movables && matches!(**part, Type::Object { id: Some(_), .. }) {
                     shape = shape.movable(&pattern);
                 }
                 part.add_rules(shape, &pattern, names_movables)
@@ -171,12 +178,18 @@ impl Type {
 /// Makes values that nobody has written yet: each string is a new character, and each number a new bit.
 #[derive(Default)]
 pub(super) struct Fresh {
+    /// Records with one id and mostly the same fields count as one type, and these types are all that alike.
+    keeps_types_apart: bool,
     characters: u32,
     bits: u32,
     ids: u32,
 }
 
 impl Fresh {
+    pub(super) fn keep_types_apart(&mut self) {
+        self.keeps_types_apart = true;
+    }
+
     pub(super) fn character(&mut self) -> Value {
         self.characters += 1;
         json!(char::from_u32(FIRST_CHARACTER + self.characters))
@@ -206,22 +219,27 @@ impl Fresh {
             Type::Optional(_) if random.one_in(2) => Value::Null,
             Type::Optional(object) => self.value(object, random),
             Type::List(element) => {
-                let mut elements: Vec<Value> = (0..random.below(3)).map(|_| self.value(element, random)).collect();
+                let mut elements: Vec<Value> =
+                    (0..random.below(3)).map(|_| self.value(element, random)).collect();
                 // Ids repeat only under different parents.
                 elements.dedup_by(|a, b| a.get("id").is_some_and(|id| Some(id) == b.get("id")));
                 elements.into()
             }
             Type::Keyed(entry) => (0..random.below(3)).map(|_| self.entry(entry, random)).collect(),
-            Type::Object { has_id, fields } => {
+            Type::Object { id, fields } => {
                 let mut object = Map::new();
-                if *has_id {
-                    object.insert("id".into(), self.name(random).into());
+                if let Some(number) = id {
+                    let name = self.name(random);
+                    let id = if self.keeps_types_apart { format!("{number}{name}") } else { name };
+                    object.insert("id".into(), id.into());
                 }
                 let variant = random.one_of(&VARIANTS);
                 if ty.is_union() {
                     object.insert("kind".into(), variant.into());
                 }
-                for (name, field) in fields.iter().filter(|(name, _)| *name == variant || !VARIANTS.contains(name)) {
+                for (name, field) in
+                    fields.iter().filter(|(name, _)| *name == variant || !VARIANTS.contains(name))
+                {
                     object.insert((*name).into(), self.value(field, random));
                 }
                 object.into()

@@ -2,21 +2,27 @@
 
 use serde_json::Value;
 
-use super::action::{Action, Edit, Way, parts, pointer, remove};
-use super::schema::{FIELDS, Type};
+use super::action::{Action, Edit, Path, Way, parts, pointer, remove};
+use super::schema::{FIELDS, Type, VARIANTS};
 use super::{Script, Step};
 use crate::intent::{Law, Violation};
+
+type Simplification = Box<dyn Fn(&mut Script)>;
 
 /// Takes one simplification after the other, as long as the script breaks the same law.
 pub(super) fn shortest(mut script: Script, (law, mut detail): (Law, String)) -> Violation {
     let mut has_shrunk = true;
     while has_shrunk {
         has_shrunk = false;
+        let mut all = simplifications(&script);
         let mut next = 0;
-        while let Some(candidate) = simplification(&script, next) {
+        while let Some(simplify) = all.get(next) {
+            let mut candidate = script.clone();
+            simplify(&mut candidate);
             match candidate.play() {
                 Err((broken, found)) if broken == law => {
                     (script, detail) = (candidate, found);
+                    all = simplifications(&script);
                     has_shrunk = true;
                 }
                 _ => next += 1,
@@ -26,42 +32,33 @@ pub(super) fn shortest(mut script: Script, (law, mut detail): (Law, String)) -> 
     Violation { law, detail, steps: describe(&script) }
 }
 
-/// The script with its `nth` simplification.
-fn simplification(script: &Script, nth: usize) -> Option<Script> {
-    let mut all = Vec::new();
-    let mut add = |change: &dyn Fn(&mut Script)| {
-        // Only the wanted one is built.
-        all.push((all.len() == nth).then(|| {
-            let mut simpler = script.clone();
-            change(&mut simpler);
-            simpler
-        }));
-    };
+/// Those that gain most come first.
+fn simplifications(script: &Script) -> Vec<Simplification> {
+    let mut all: Vec<Simplification> = Vec::new();
+    for name in FIELDS.into_iter().filter(|name| !VARIANTS.contains(name)) {
+        if without_field(&script.schema, name) != script.schema {
+            all.push(Box::new(move |script| drop_field(script, name)));
+        }
+    }
     for index in (0..script.steps.len()).rev() {
-        add(&|script| _ = script.steps.remove(index));
+        all.push(Box::new(move |script| _ = script.steps.remove(index)));
     }
     if script.is_initial {
-        add(&|script| script.is_initial = false);
+        all.push(Box::new(|script| script.is_initial = false));
     }
     if script.has_structs {
-        add(&|script| script.has_structs = false);
+        all.push(Box::new(|script| script.has_structs = false));
     }
-    for smaller in smaller_values(&script.start) {
-        add(&|script| script.start = smaller.clone());
-    }
-    for name in &FIELDS[5..] {
-        let without = without_field(&script.schema, name);
-        if without != script.schema {
-            add(&|script| drop_field(script, name, &without));
-        }
+    for path in members(&script.start) {
+        all.push(Box::new(move |script| _ = remove(&mut script.start, &path)));
     }
     for (index, (_, step)) in script.steps.iter().enumerate() {
         let Step::Edit(actions) = step else { continue };
         for simpler in simpler_actions(actions) {
-            add(&|script| script.steps[index].1 = Step::Edit(simpler.clone()));
+            all.push(Box::new(move |script| script.steps[index].1 = Step::Edit(simpler.clone())));
         }
     }
-    all.into_iter().nth(nth)?
+    all
 }
 
 fn simpler_actions(actions: &[Action]) -> Vec<Vec<Action>> {
@@ -74,10 +71,10 @@ fn simpler_actions(actions: &[Action]) -> Vec<Vec<Action>> {
         if action.way != Way::Direct {
             all.push(with(&[Action { way: Way::Direct, ..action.clone() }]));
         }
-        for smaller in action.edit.clone().value_mut().map(|value| smaller_values(value)).unwrap_or_default() {
+        for path in action.edit.clone().value_mut().map(|value| members(value)).unwrap_or_default() {
             let mut simpler = action.clone();
             if let Some(value) = simpler.edit.value_mut() {
-                *value = smaller;
+                remove(value, &path);
             }
             all.push(with(&[simpler]));
         }
@@ -85,17 +82,10 @@ fn simpler_actions(actions: &[Action]) -> Vec<Vec<Action>> {
     all
 }
 
-/// The value without each of its elements and keyed entries.
-fn smaller_values(value: &Value) -> Vec<Value> {
-    let mut all = Vec::new();
-    for (path, _) in parts(value) {
-        if path.last().is_some_and(|key| !FIELDS.contains(&key.as_str())) {
-            let mut smaller = value.clone();
-            remove(&mut smaller, &path);
-            all.push(smaller);
-        }
-    }
-    all
+/// The paths of the elements and keyed entries in a value.
+fn members(value: &Value) -> Vec<Path> {
+    let paths = parts(value).into_iter().map(|(path, _)| path);
+    paths.filter(|path| path.last().is_some_and(|key| !FIELDS.contains(&key.as_str()))).collect()
 }
 
 fn without_field(ty: &Type, name: &str) -> Type {
@@ -103,23 +93,23 @@ fn without_field(ty: &Type, name: &str) -> Type {
         Type::List(part) => Type::List(without_field(part, name).into()),
         Type::Keyed(part) => Type::Keyed(without_field(part, name).into()),
         Type::Optional(part) => Type::Optional(without_field(part, name).into()),
-        Type::Object { has_id, fields } => {
+        Type::Object { id, fields } => {
             let kept = fields.iter().filter(|(other, _)| *other != name);
             let fields = kept.map(|(other, field)| (*other, without_field(field, name).into())).collect();
-            Type::Object { has_id: *has_id, fields }
+            Type::Object { id: *id, fields }
         }
         leaf => leaf.clone(),
     }
 }
 
-fn drop_field(script: &mut Script, name: &str, schema: &Type) {
+fn drop_field(script: &mut Script, name: &str) {
     let strip = |value: &mut Value| {
         let found = parts(value).into_iter().map(|(path, _)| path);
         for path in Vec::from_iter(found.filter(|path| path.last().is_some_and(|key| key == name))) {
             remove(value, &path);
         }
     };
-    script.schema = schema.clone();
+    script.schema = without_field(&script.schema, name);
     strip(&mut script.start);
     for (_, step) in &mut script.steps {
         let Step::Edit(actions) = step else { continue };

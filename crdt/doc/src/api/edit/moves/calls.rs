@@ -234,6 +234,9 @@ impl Place<'_> {
         if !self.shows_at(record, &destination) {
             self.at_node(record).keep_parent();
             self.at_node(record).lift();
+            if let Destination::Key(key) = destination {
+                self.trash_replaced(key);
+            }
             self.put_record(record, destination);
         }
         Ok(())

@@ -19,7 +19,7 @@ use crate::changes::moves::inverse::RecordEdit;
 use crate::changes::undo::inverse::Inverses;
 use crate::state::nodes::NodeIdx;
 use crate::state::nodes::moves::{Address, Placement};
-use crate::state::path::{Key, Path};
+use crate::state::path::{Key, Name, Path};
 use crate::value::{Scalar, Value};
 
 /// A deleted record that can be [restored](MapMut::restore_from_trash).
@@ -174,6 +174,17 @@ impl Place<'_> {
         self.enable_moves();
     }
 
+    /// Moves the value under a key of this map to the trash, if the document is declared and the value is or holds a map.
+    /// A move or a copy has no shape that would say more about its records.
+    pub(crate) fn trash_replaced(&mut self, key: &str) {
+        if !self.state().is_declared() || !self.view().entry_value(key).is_some_and(|value| has_map(&value)) {
+            return;
+        }
+        if let Some(home) = self.state().shown_path(&self.path(), &Name::from(key)).filter(Path::is_movable) {
+            self.at(&home).trash();
+        }
+    }
+
     /// Moves this container to the trash.
     pub(crate) fn trash(&mut self) {
         self.keep_parent();
@@ -234,6 +245,10 @@ impl Place<'_> {
             self.swap_inverses(earlier);
         }
     }
+}
+
+fn has_map(value: &Value) -> bool {
+    value.as_map().is_some() || value.as_list().is_some_and(|elements| elements.iter().any(has_map))
 }
 
 #[cfg(feature = "serde")]
