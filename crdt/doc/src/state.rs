@@ -13,6 +13,7 @@
 //! | `tree.rs` | the positions in a movable tree |
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `removals.rs` | the removal log |
+//! | `variants.rs` | the notes of which fields the variants of a record have |
 //! | `path.rs` | the address of a container, which is the same on all replicas |
 //!
 //! | file | does with the whole state |
@@ -27,6 +28,7 @@
 
 pub(crate) mod authorship;
 pub(crate) mod container;
+pub(crate) mod container_id;
 pub(crate) mod gc;
 pub(crate) mod generation;
 pub(crate) mod initial;
@@ -43,6 +45,7 @@ pub(crate) mod pointers;
 pub(crate) mod removals;
 pub(crate) mod tree;
 pub(crate) mod values;
+pub(crate) mod variants;
 mod write;
 
 use std::sync::OnceLock;

@@ -22,6 +22,7 @@ mod exhaustive;
 mod forged_edits;
 mod formatting;
 mod garbage_collection;
+mod hidden_conflicts;
 mod history;
 mod history_of_new_devices;
 mod incremental;

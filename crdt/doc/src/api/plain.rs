@@ -80,18 +80,27 @@ shown! {
         Rule::OtherType => "other-type",
         Rule::ResetTwice => "reset-twice",
         Rule::InitialContent => "initial-content",
-Rule::SameId => "same-id",
+        Rule::SameId => "same-id",
+        Rule::OtherVariant => "other-variant",
+        Rule::StartedTwice => "started-twice",
+        Rule::OtherInitialContent => "other-initial-content",
     });
-    [] Conflict: |conflict, out| fields!(
-        out,
-        path: &conflict.path,
-        mark: &conflict.mark,
-        item: &conflict.item,
-        rule: &conflict.rule,
-        winner: &conflict.winner,
-        losers: &conflict.losers,
-        tie: &conflict.is_tie()
-    );
+    [] Conflict: |conflict, out| {
+        let len = map_len(&out, 7 + usize::from(conflict.trashed.is_some()));
+        let mut map = out.serialize_map(len)?;
+        map.serialize_entry("path", &conflict.path)?;
+        map.serialize_entry("mark", &conflict.mark)?;
+        map.serialize_entry("item", &conflict.item)?;
+        map.serialize_entry("rule", &conflict.rule)?;
+        map.serialize_entry("winner", &conflict.winner)?;
+        map.serialize_entry("losers", &conflict.losers)?;
+        map.serialize_entry("tie", &conflict.is_tie())?;
+        // Any other conflict keeps the form that earlier releases give it.
+        if let Some(entry) = &conflict.trashed {
+            map.serialize_entry("trashed", &hex(&entry.to_bytes()))?;
+        }
+        map.end()
+    };
     [] MarkedRange: |mark, out| fields!(out, key: &mark.key, range: &mark.range);
     [] Candidate: |candidate, out| {
         let millis = candidate.stamp.map(|stamp| stamp.millis());

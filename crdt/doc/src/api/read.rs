@@ -11,10 +11,11 @@
 
 #[cfg(feature = "serde")]
 pub(crate) mod aliases;
-pub(crate) mod container_id;
 pub(crate) mod cursor;
 pub(crate) mod display;
 pub(crate) mod refs;
 pub(crate) mod rich;
 pub(crate) mod spans;
 pub(crate) mod tree;
+
+pub(crate) use crate::state::container_id;

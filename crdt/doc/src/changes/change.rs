@@ -7,6 +7,7 @@ use crdt_core::tree::NodeId;
 use crdt_core::{Dot, Hlc, ReplicaId};
 use smol_str::SmolStr;
 
+use crate::state::container_id::ContainerId;
 use crate::text::{Extent, TextPatch};
 use crate::value::{Scalar, Value};
 
@@ -218,7 +219,18 @@ pub struct Move {
 /// | writes of different types under one name, concurrent or not | the values | [the first type](Rule::OtherType) |
 /// | adding and removing a member of an [`rw_set`](crate::MapMut::rw_set) | the member; null | removing |
 ///
-/// Max registers, min registers and logs never conflict, and neither does [initial content](crate::Doc::initialize).
+/// A [declared](crate::Doc::is_declared) document also reports these:
+///
+/// | concurrent edits | reported values | winner |
+/// |---|---|---|
+/// | moving a record to the trash, and editing it | null; the written value, or the current text | the deletion, whose entry is in [`trashed`](Self::trashed) |
+/// | changing a record's variant, and editing a field that the new one lacks | the tag; the written value, or the current text | [the variant](Rule::OtherVariant) |
+/// | creating list elements with one id | their pointers | [all stay](Rule::SameId) |
+/// | starting a text or list with the same content | the part of each replica | [all stay](Rule::StartedTwice) |
+/// | initializing a key with different content | the present value; the one that users had | [either](Rule::OtherInitialContent) |
+///
+/// Max registers, min registers and logs never conflict. An edit of [initial content](crate::Doc::initialize) wins
+/// without a conflict.
 ///
 /// The losing values are kept until the next write to the same value (for a counter, the next by the same
 /// author), so an app can show them. All replicas report the same conflicts, whatever the order of their
@@ -246,12 +258,15 @@ pub struct Move {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Conflict {
-    /// The JSON pointer of the value, the marked text, the list or the tree.
+    /// The JSON pointer of the value, the marked text, the list or the tree. It is empty for a deleted record.
     pub path: String,
     /// Which characters of the text, and which attribute; `None` for everything but marks.
     pub mark: Option<MarkedRange>,
     /// The element of the list, or node of the tree, that was moved or removed; `None` for everything else.
     pub item: Option<Dot>,
+    /// The [entry of the trash](crate::Doc::trash) that holds the record; `None` unless the conflict is about a record
+    /// in the trash, or about something inside one.
+    pub trashed: Option<ContainerId>,
     /// The rule by which the winner won.
     pub rule: Rule,
     /// The value that is shown.
@@ -292,9 +307,29 @@ pub enum Rule {
     /// same keys. All are shown, and the values are their pointers in order. Deleting all but one resolves this. Only
     /// [`Doc::conflicts`](crate::Doc::conflicts) lists it.
     SameId,
+    /// In a declared document, a record has changed to a variant without a field that was edited concurrently. The path
+    /// is that field, where the edits are still stored. The winner is the record's tag. Another change of the variant,
+    /// such as an undo, resolves this.
+    OtherVariant,
+    /// In a declared document, replicas have concurrently started the text or list under a key with the same content,
+    /// so it appears several times. The values are the parts of each replica. Deleting all but one resolves this. Only
+    /// [`Doc::conflicts`](crate::Doc::conflicts) lists it.
+    ///
+    /// The copies may have been edited since. Texts count as the same if one starts with the other, or if they agree up
+    /// to a colon or a line break. Lists do if they have an equal element, or maps with equal strings, at one index.
+    StartedTwice,
+    /// In a declared document, users have worked with the initial content of one version of an app, and the key now
+    /// shows that of another. The winner is the present value. A loser is the earlier value if that was a plain one,
+    /// and otherwise null. Writing the value resolves this. For a list, so does inserting, moving or deleting an
+    /// element, or editing each record that it has gained.
+    OtherInitialContent,
 }
 
 impl Conflict {
+    pub(crate) fn new(path: String, rule: Rule, winner: Candidate, losers: Vec<Candidate>) -> Self {
+        Conflict { path, mark: None, item: None, trashed: None, rule, winner, losers }
+    }
+
     /// Whether the stamps were equal, so that the replica ids decided.
     pub fn is_tie(&self) -> bool {
         self.rule == Rule::Later && self.losers.first().is_some_and(|loser| loser.stamp == self.winner.stamp)
@@ -326,6 +361,9 @@ impl fmt::Display for Conflict {
             Rule::ResetTwice => " (reset twice)",
             Rule::InitialContent => " (initial content)",
             Rule::SameId => " (same id)",
+            Rule::OtherVariant => " (another variant)",
+            Rule::StartedTwice => " (started twice)",
+            Rule::OtherInitialContent => " (other initial content)",
         })
     }
 }

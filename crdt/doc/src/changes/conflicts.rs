@@ -6,7 +6,8 @@
 //! and `conflicts/deleted_key.rs` covers deleted and replaced keys. `conflicts/other_type.rs` covers values that
 //! another type hides, `conflicts/resets.rs` counters that were reset twice, and `conflicts/initial.rs` superseded
 //! initial content. `moves/conflicts.rs` covers moves to other lists and keys, and `conflicts/same_id.rs` doubled ids.
-//! `conflicts/contested.rs` finds those of one change.
+//! `conflicts/other_variant.rs` covers fields that a variant hides, and `conflicts/started_twice.rs` doubled content.
+//! `conflicts/contested.rs` finds those of one change, and `conflicts/last_answer.rs` avoids repeating a scan.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
 //! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
@@ -17,12 +18,15 @@
 pub(crate) mod contested;
 mod deleted_key;
 mod initial;
+pub(crate) mod last_answer;
 mod marks;
 mod other_type;
+mod other_variant;
 mod removed_parent;
 mod removers;
 mod resets;
 mod same_id;
+mod started_twice;
 
 use std::ops::Range;
 
@@ -45,6 +49,7 @@ use crate::state::marks::{MarkChanges, Placed};
 use crate::state::nodes::{NodeIdx, NodeRef};
 use crate::state::path::{ContainerType, Path};
 use crate::state::tree::TreeState;
+use crate::state::variants::Variant;
 use crate::text::Text;
 use crate::value::{Scalar, Value, id_of};
 use removers::Removers;
@@ -70,6 +75,9 @@ impl ConflictFinder<'_> {
             found.extend(self.move_conflicts(&path, container, None));
             found.extend(self.removed_node_conflicts(&path, container));
             found.extend(self.leaf_conflicts(&path, container, None));
+            if Variant::is_key(&child.key()) {
+                found.extend(self.variant_conflicts(parent).into_iter().map(|(conflict, _)| conflict));
+            }
             true
         });
         for path in self.state.marked_texts() {
@@ -83,6 +91,7 @@ impl ConflictFinder<'_> {
         found.extend(self.type_conflicts());
         found.extend(self.initial_conflicts());
         found.extend(self.same_id_conflicts());
+        found.extend(self.start_conflicts());
         sort_by_path(&mut found);
         found
     }
@@ -209,7 +218,7 @@ impl ConflictFinder<'_> {
         let losers: Vec<Candidate> = added.iter().rev().map(|(dot, ())| of(&of_added, dot)).collect();
         let winner = of(&of_removed, removed.iter().next_back().filter(|_| !losers.is_empty())?.0);
         let path = self.state.pointer(path)?;
-        Some(Conflict { path, mark: None, item: None, rule: Rule::RemovalWins, winner, losers })
+        Some(Conflict::new(path, Rule::RemovalWins, winner, losers))
     }
 
     /// The conflicts of moves in the list or tree at a path; with `moved`, only the new ones.
@@ -270,6 +279,7 @@ impl ConflictFinder<'_> {
             path: self.state.pointer(path)?,
             mark: None,
             item: Some(node),
+            trashed: None,
             rule: Rule::Circle,
             winner,
             losers,
@@ -291,6 +301,7 @@ impl ConflictFinder<'_> {
             path: self.state.pointer(path)?,
             mark: None,
             item,
+            trashed: None,
             rule: Rule::Later,
             winner,
             losers,
@@ -317,6 +328,7 @@ impl ConflictFinder<'_> {
                     .filter(|_| self.state.is_in_view(&path) && !self.state.is_overridden(&path))?,
                 mark: None,
                 item: None,
+                trashed: None,
                 rule: Rule::EditStays,
                 winner: Candidate { value, author: edit.replica, stamp: None },
                 losers: removals.iter().rev().map(of).collect(),
@@ -391,6 +403,12 @@ impl ConflictFinder<'_> {
     /// What an event wrote, as conflicts report it.
     fn written_by(&self, event: Dot) -> Option<Scalar> {
         self.shown_of(event).map(|(_, value)| value)
+    }
+
+    /// What an event wrote to a register, even if a concurrent write has beaten it.
+    fn beaten_value(&self, event: Dot) -> Option<Scalar> {
+        let (_, Container::Register(register)) = self.leaf_of(event)? else { return None };
+        register.candidates().find(|(other, ..)| *other == event).map(|(.., value)| value.clone())
     }
 
     /// What an event wrote, as far as it is shown.

@@ -9,9 +9,9 @@ pub(crate) mod subscribers;
 use crdt_core::dots::RemovalLog;
 
 use crate::changes::backlog::Backlog;
-use crate::changes::change::{Change, Origin, Patch};
-use crate::changes::conflicts::ConflictFinder;
+use crate::changes::change::{Change, Conflict, Origin, Patch};
 use crate::changes::conflicts::contested::Contested;
+use crate::changes::conflicts::last_answer::LastAnswer;
 use crate::changes::recorder::set_values::SetValues;
 use crate::changes::recorder::{Recorder, Visibility};
 use crate::changes::undo::UndoLog;
@@ -32,6 +32,7 @@ pub(crate) struct Observers {
     undo_log: Option<Box<UndoLog>>,
     /// Speeds up conflict reports. It is dropped when a merge goes unobserved.
     contested: Contested,
+    last_conflicts: LastAnswer,
     /// The recorder of the running transaction or merge, if that is observed.
     recorder: Option<Box<Recorder>>,
     /// An empty recorder for the next transaction, so that a keystroke does not allocate one.
@@ -229,8 +230,8 @@ impl Observers {
         self.patches.is_some() || !self.subscribers.is_empty()
     }
 
-    pub(crate) fn conflict_finder<'a>(&'a self, state: &'a State) -> ConflictFinder<'a> {
-        self.contested.finder(state)
+    pub(crate) fn conflicts(&self, state: &State) -> Vec<Conflict> {
+        self.last_conflicts.conflicts(&self.contested.finder(state))
     }
 
     /// Passes a recorded change to the subscribers unless it is empty, and buffers its patches if it is a merge.

@@ -15,7 +15,7 @@ use crate::matching::elements::{self, Sources};
 use crate::matching::identity::is_read_from;
 use crate::matching::ids::changed_id;
 use crate::matching::removed::{Removed, Taken};
-use crate::value::convert::node::{Absent, Entries, Intent, ListKind, MapKind, Node};
+use crate::value::convert::node::{Absent, Entries, Fields, Intent, ListKind, MapKind, Node};
 use crate::value::{Scalar, Value};
 
 /// The most unknown keys of one map that are considered as aliases.
@@ -183,8 +183,14 @@ impl<'s> Attempt<'s> {
             (None, Node::Map(before, ..), Node::Map(after, absent, kind)) => {
                 Some(self.map(None, before, after, absent, kind))
             }
-            (Some(Value::Map(stored)), Node::Map(before, ..), Node::Map(after, absent, kind)) => {
-                Some(self.map(Some(stored), before, after, absent, kind))
+            (Some(Value::Map(stored)), Node::Map(before, was_absent, _), Node::Map(after, absent, kind)) => {
+                let mut map = self.map(Some(stored), before, after, absent, kind);
+                // The result has the fields of both variants, so the writer could not tell them apart.
+                if let Node::Map(_, Absent::Known(intent), MapKind::Convertible { .. }) = &mut map {
+                    intent.variants =
+                        Fields::of(before, was_absent).zip(Fields::of(after, absent)).map(Into::into);
+                }
+                Some(map)
             }
             (Some(Value::List(stored)), Node::List(before, _), Node::List(after, kind)) => {
                 self.list(stored, before, after, kind)

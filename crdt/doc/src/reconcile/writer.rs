@@ -12,3 +12,4 @@ pub(super) mod map;
 mod template;
 pub(super) mod text;
 mod tree;
+mod variant;

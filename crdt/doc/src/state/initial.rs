@@ -9,6 +9,7 @@ pub(crate) mod homes;
 mod list;
 pub(crate) mod records;
 mod rich_text;
+mod rivals;
 mod twins;
 
 use crdt_core::context::DotRanges;

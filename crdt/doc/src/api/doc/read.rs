@@ -66,7 +66,8 @@ impl Doc {
     /// which are reported.
     ///
     /// This scans all containers and the removal log, and searches the event graph once for each removed tree
-    /// node.
+    /// node. A later call repeats the answer without a scan if one replica has since only edited texts and plain values
+    /// that are in no conflict.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -83,7 +84,7 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn conflicts(&self) -> Vec<Conflict> {
-        self.observers.conflict_finder(&self.state).all()
+        self.observers.conflicts(&self.state)
     }
 
     /// Refers to whatever is at a JSON pointer.

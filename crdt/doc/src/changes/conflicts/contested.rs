@@ -65,6 +65,9 @@ impl Contested {
         if let Some(gone) = gone {
             finder.add_new_removed_parent_conflicts(recorder, gone, found);
             finder.add_new_deleted_key_conflicts(recorder, found);
+            if state.is_declared() {
+                finder.add_new_variant_conflicts(recorder, found);
+            }
             if state.nodes().has_moves() {
                 finder.add_new_record_conflicts(recorder, found);
             }

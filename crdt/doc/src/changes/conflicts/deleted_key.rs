@@ -78,7 +78,7 @@ impl ConflictFinder<'_> {
         let (mut events, losers): (Vec<Dot>, Vec<Candidate>) = rivals.into_iter().unzip();
         events.push(event);
         let path = self.state.pointer(&map.child(Key::generation_of(key)))?;
-        Some((Conflict { path, mark: None, item: None, rule: Rule::Later, winner, losers }, events))
+        Some((Conflict::new(path, Rule::Later, winner, losers), events))
     }
 
     /// The whole value of a hidden generation, unless only deletions separate it from the current one.

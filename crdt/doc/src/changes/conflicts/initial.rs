@@ -1,4 +1,4 @@
-//! Finds the keys that show [superseded initial content](crate::state::initial).
+//! Finds the keys that show [superseded initial content](crate::state::initial), or that of another version of the app.
 
 use crdt_core::internal::sorted::SortedSet;
 use crdt_core::{Dot, Span};
@@ -123,7 +123,7 @@ impl ConflictFinder<'_> {
     fn initial_conflict(&self, initial: &InitialContent<'_>, map: &Path, key: &str) -> Option<Conflict> {
         let mut withdrawals = initial.withdrawals(map, key);
         withdrawals.extend(initial.block_withdrawals(&map.child(Key::new(key, ContainerType::Text))));
-        let shown = withdrawals.first()?;
+        let Some(shown) = withdrawals.first() else { return self.other_initial_conflict(initial, map, key) };
         let path = self.state.shown_path(map, &Name::from(key))?;
         let value = as_scalar(self.state.entry_value(map, key)?);
         let author = self.last_event(&path).unwrap_or(shown.event).replica;
@@ -131,9 +131,31 @@ impl ConflictFinder<'_> {
             path: self.state.pointer(&path)?,
             mark: None,
             item: None,
+            trashed: None,
             rule: Rule::InitialContent,
             winner: Candidate { value, author, stamp: None },
             losers: vec![Candidate { value: Scalar::Null, author: shown.event.replica, stamp: None }],
         })
+    }
+
+    fn other_initial_conflict(
+        &self,
+        initial: &InitialContent<'_>,
+        map: &Path,
+        key: &str,
+    ) -> Option<Conflict> {
+        let path = self.state.shown_path(map, &Name::from(key)).filter(|_| self.state.is_declared())?;
+        let (author, displaced) = initial.displaced(map, key, &path)?;
+        let value = as_scalar(self.state.entry_value(map, key)?);
+        let register = self.state.shown_register(&path.beside(ContainerType::Register));
+        let earlier = |author| {
+            let written =
+                register.and_then(|all| all.candidates().find(|(event, ..)| event.replica == author));
+            let value = written.map_or(Scalar::Null, |(.., value)| value.clone());
+            Candidate { value, author, stamp: None }
+        };
+        let losers = displaced.into_iter().map(earlier).collect();
+        let winner = Candidate { value, author, stamp: None };
+        Some(Conflict::new(self.state.pointer(&path)?, Rule::OtherInitialContent, winner, losers))
     }
 }

@@ -91,6 +91,7 @@ impl Overlap<'_> {
             path: path.to_owned(),
             mark,
             item: None,
+            trashed: None,
             rule: Rule::Later,
             winner,
             losers: all.collect(),

@@ -65,7 +65,7 @@ impl ConflictFinder<'_> {
     }
 
     /// The names on a path that may show one of several types, each with its parent.
-    fn names_with_several_types(&self, path: &Path) -> Vec<(Path, Name)> {
+    pub(super) fn names_with_several_types(&self, path: &Path) -> Vec<(Path, Name)> {
         let keys = path.keys().iter().enumerate();
         let names = keys.map(|(depth, key)| (Path::from(&path.keys()[..depth]), key.name.clone()));
         names.filter(|(parent, name)| self.has_several_types(parent, name)).collect()
@@ -75,7 +75,7 @@ impl ConflictFinder<'_> {
         self.state.keys_named(parent, name).filter(|key| is_value(key.ty)).nth(1).is_some()
     }
 
-    fn type_conflict(&self, parent: &Path, name: &Name) -> Option<Conflict> {
+    pub(super) fn type_conflict(&self, parent: &Path, name: &Name) -> Option<Conflict> {
         let keys = self.state.keys_named(parent, name).filter(|key| is_value(key.ty));
         let paths: Vec<Path> = keys
             .map(|key| self.state.stored_path(parent, key))
@@ -89,7 +89,7 @@ impl ConflictFinder<'_> {
             self.state.pointer(shown).filter(|_| !losers.is_empty() && self.state.is_in_view(shown))?;
         let winner = self.candidate(shown)?;
         losers.retain(|loser| loser.value != winner.value);
-        let conflict = Conflict { path, mark: None, item: None, rule: Rule::OtherType, winner, losers };
+        let conflict = Conflict::new(path, Rule::OtherType, winner, losers);
         Some(conflict).filter(|conflict| !conflict.losers.is_empty())
     }
 

@@ -132,6 +132,7 @@ impl ConflictFinder<'_> {
         removal: Dot,
         mut lost: Vec<(Dot, Scalar)>,
     ) -> Option<(Conflict, Vec<Dot>)> {
+        let Some(pointer) = self.state.pointer(path) else { return self.loss_in_trash(path, removal, lost) };
         // Derived events are nobody's edits.
         lost.retain(|(event, _)| Purpose::of(event.replica).is_none());
         lost.lean_sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
@@ -141,10 +142,9 @@ impl ConflictFinder<'_> {
         let of = |value: Scalar, dot: Dot| Candidate { value, author: dot.replica, stamp: None };
         let events: Vec<Dot> = lost.iter().map(|(dot, _)| *dot).chain([removal]).collect();
         let losers: Vec<Candidate> = lost.into_iter().map(|(dot, value)| of(value, dot)).collect();
-        let path = self.state.pointer(path).filter(|_| !losers.is_empty())?;
         let winner = of(Scalar::Null, removal);
-        let conflict = Conflict { path, mark: None, item, rule: Rule::RemovalWins, winner, losers };
-        Some((conflict, events))
+        let conflict = Conflict { item, ..Conflict::new(pointer, Rule::RemovalWins, winner, losers) };
+        (!conflict.losers.is_empty()).then_some((conflict, events))
     }
 
     /// The edits in removed elements of lists that the removals had not seen.
@@ -216,7 +216,9 @@ impl ConflictFinder<'_> {
     pub(in crate::changes) fn left_at(&self, place: &Path) -> Vec<(Dot, Scalar)> {
         let mut left = Vec::new();
         self.state.for_each_dot_within(place, &mut |dot| {
-            left.extend(self.written_by(dot).map(|value| (dot, value)))
+            // A register that is not shown has no conflict of its own, which would list the write that lost there.
+            let beaten = || self.state.is_declared().then(|| self.beaten_value(dot))?;
+            left.extend(self.written_by(dot).or_else(beaten).map(|value| (dot, value)))
         });
         for (path, text) in self.state.texts_within(place) {
             if path.is_list() {

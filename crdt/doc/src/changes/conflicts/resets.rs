@@ -42,6 +42,7 @@ impl ConflictFinder<'_> {
             path: self.state.pointer(path)?,
             mark: None,
             item: None,
+            trashed: None,
             rule: Rule::ResetTwice,
             winner,
             losers,

@@ -19,14 +19,17 @@ impl ConflictFinder<'_> {
         }
         let mut by_id = SortedMap::<(String, &Scalar), Vec<Record>>::new();
         for record in self.state.listed_maps(&Path::default()) {
-            let mut fields = ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD);
-            if let Some((event, id)) = fields.find_map(|field| self.state.plain_field(&record, field))
-                && *id != Scalar::Null
-            {
+            if let Some((event, id)) = self.id_of(&record) {
                 by_id.entry((self.state.keys_to(&record), id)).or_default().push((event, record));
             }
         }
         by_id.values().filter_map(|records| self.same_id_conflict(records)).collect()
+    }
+
+    /// The id of a record, and the event that wrote it.
+    pub(super) fn id_of(&self, record: &Path) -> Option<(Dot, &Scalar)> {
+        let mut fields = ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD);
+        fields.find_map(|field| self.state.plain_field(record, field)).filter(|(_, id)| **id != Scalar::Null)
     }
 
     fn same_id_conflict(&self, records: &[Record]) -> Option<Conflict> {
@@ -46,6 +49,7 @@ impl ConflictFinder<'_> {
             path: self.state.pointer(&first.1)?,
             mark: None,
             item: None,
+            trashed: None,
             rule: Rule::SameId,
             winner: candidate(first)?,
             losers: rivals.filter_map(candidate).collect(),

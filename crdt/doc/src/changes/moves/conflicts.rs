@@ -7,6 +7,7 @@ use crate::changes::change::{Candidate, Conflict, Rule};
 use crate::changes::conflicts::ConflictFinder;
 use crate::changes::recorder::Recorder;
 use crate::graph::derived::Purpose;
+use crate::state::container_id::ContainerId;
 use crate::state::nodes::NodeIdx;
 use crate::state::nodes::moves::{Address, Liveness, Placement};
 use crate::state::path::{ContainerType, Key, Path};
@@ -103,7 +104,7 @@ impl ConflictFinder<'_> {
             // The record has stayed where the author of the latest move found it.
             None => self.move_to(&here, *latest_event, None),
         };
-        Some((Conflict { path, mark: None, item: None, rule, winner, losers }, events))
+        Some((Conflict::new(path, rule, winner, losers), events))
     }
 
     /// A move within the list of a record's home, of which the moves that took it from there did not know.
@@ -133,13 +134,13 @@ impl ConflictFinder<'_> {
         lost.retain(|(event, _)| Purpose::of(event.replica) != Some(Purpose::Initial));
 
         // The trash loses nothing, but those whose work has gone there unseen have to be told.
-        if let Some((deletion, _)) = nodes.trashed_around(record).and_then(|top| nodes.deletion_of(top)) {
+        if let Some((entry, deletion)) = self.entry_around(record) {
             let is_deletion = |event: &Dot| {
                 moves.iter().any(|(other, _, placement)| other == event && placement.is_deletion())
             };
             lost.retain(|(event, _)| event.replica != deletion.replica && !is_deletion(event));
             self.state.graph().retain_unseen(deletion, &mut lost)?;
-            return self.loss(&Path::default(), None, deletion, lost);
+            return self.loss_in_entry(entry, deletion, lost);
         }
 
         let (_, liveness) = nodes.entry_of(record)?;
@@ -148,6 +149,41 @@ impl ConflictFinder<'_> {
         // A record that is in the trash of a tree, or nested too deeply, is hidden by its own move.
         let cause = deletion.or(moves.first().map(|(event, ..)| *event))?;
         self.loss(&Path::default(), None, cause, lost)
+    }
+
+    /// What a removal inside a record in the trash has dropped, if the user who deleted the record could not know of it.
+    /// The entry does not show these edits.
+    pub(in crate::changes) fn loss_in_trash(
+        &self,
+        path: &Path,
+        removal: Dot,
+        mut lost: Vec<(Dot, Scalar)>,
+    ) -> Option<Found> {
+        let graph = self.state.graph();
+        let is_trashed = self.state.is_declared() && self.state.is_in_trash(path);
+        let (record, _) = self.state.nodes().record_on(path).filter(|_| is_trashed)?;
+        let (entry, deletion) = self.entry_around(record)?;
+        if graph.saw(deletion, removal) {
+            return None;
+        }
+        // The conflict of the record itself has the edits that its deletion had not seen.
+        lost.retain(|(event, _)| graph.saw(deletion, *event));
+        let (conflict, mut events) = self.loss_in_entry(entry, removal, lost)?;
+        events.push(deletion);
+        Some((conflict, events))
+    }
+
+    /// The record in the trash that is or holds a record, and the event that has moved it there.
+    fn entry_around(&self, record: NodeIdx) -> Option<(NodeIdx, Dot)> {
+        let nodes = self.state.nodes();
+        let entry = nodes.trashed_around(record)?;
+        Some((entry, nodes.deletion_of(entry)?.0))
+    }
+
+    fn loss_in_entry(&self, entry: NodeIdx, removal: Dot, lost: Vec<(Dot, Scalar)>) -> Option<Found> {
+        let (conflict, events) = self.loss(&Path::default(), None, removal, lost)?;
+        let trashed = ContainerId::of(self.state.nodes().path(entry));
+        Some((Conflict { trashed, ..conflict }, events))
     }
 
     /// The event that has deleted an element or a key on a path, if it has left a tombstone.

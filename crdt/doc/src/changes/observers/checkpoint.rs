@@ -6,6 +6,7 @@ use super::Observers;
 use super::subscribers::{Subscribers, Subscription};
 use crate::changes::backlog::Backlog;
 use crate::changes::change::{Change, Patch};
+use crate::changes::conflicts::last_answer::LastAnswer;
 use crate::changes::undo::UndoLog;
 
 /// The observers as they were before an edit. Taking a checkpoint copies no patches or undo steps.
@@ -63,5 +64,6 @@ impl Observers {
             self.report_sets_as_splices();
         }
         self.contested.drop_index(); // the ids of the rejected events will be used again
+        self.last_conflicts = LastAnswer::default();
     }
 }

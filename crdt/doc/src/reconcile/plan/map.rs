@@ -1,9 +1,12 @@
 //! [`MapPlan`]: which keys of a map go, and which are written.
 
+use std::collections::BTreeMap;
+
 use super::Pair;
 use crate::reconcile::part::Part;
-use crate::value::Value;
-use crate::value::convert::node::{Absent, Entries, Node};
+use crate::state::variants::Variant;
+use crate::value::convert::node::{Absent, Entries, Fields, MapKind, Node};
+use crate::value::{Scalar, Value};
 
 #[derive(Default)]
 pub(crate) struct MapPlan<'a> {
@@ -12,6 +15,8 @@ pub(crate) struct MapPlan<'a> {
     pub(crate) changed: Vec<(&'a str, Pair<'a>)>,
     /// The old length and the new map, which tell whether an added entry is a default or a template. An excerpt has neither.
     pub(crate) context: Option<(usize, &'a Entries, &'a Absent)>,
+    /// The old and the new variant, if the map is a record that changes between them.
+    pub(crate) variants: Option<[Variant; 2]>,
 }
 
 impl<'a> MapPlan<'a> {
@@ -19,7 +24,10 @@ impl<'a> MapPlan<'a> {
     pub(crate) fn new(pair: Pair<'a>) -> Option<Self> {
         let mut plan = MapPlan::default();
         match pair {
-            Pair::Guessed(Some(Value::Map(old)), Node::Map(new, absent, _)) => {
+            Pair::Guessed(Some(Value::Map(old)), Node::Map(new, absent, kind)) => {
+                if let MapKind::Convertible { tag, .. } = kind {
+                    plan.variants = changed_variants(tag, old, new, absent);
+                }
                 plan.context = Some((old.len(), new, absent));
                 for (key, old) in old.iter().filter(|(key, _)| !new.contains_key(*key) && absent.deletes(key))
                 {
@@ -48,4 +56,28 @@ impl<'a> MapPlan<'a> {
             self.changed.push((key, pair));
         }
     }
+}
+
+/// `None` if the tag stays, or if the new value is no struct. Such a value deletes the keys that it lacks.
+fn changed_variants(
+    tag: &str,
+    old: &BTreeMap<String, Value>,
+    new: &Entries,
+    absent: &Absent,
+) -> Option<[Variant; 2]> {
+    let (old_name, new_name) = (old.get(tag)?.as_scalar()?, new.get(tag)?.as_scalar()?);
+    if old_name == new_name {
+        return None;
+    }
+    let [old_fields, new_fields] = match absent {
+        Absent::Known(intent) => intent.variants.clone()?,
+        _ => [Fields { names: old.keys().cloned().collect(), is_complete: false }, Fields::of(new, absent)?],
+    };
+    let variant = |name: &Scalar, Fields { names, is_complete }| Variant {
+        tag: tag.to_owned(),
+        name: name.clone(),
+        fields: names,
+        is_complete,
+    };
+    Some([variant(old_name, old_fields), variant(new_name, new_fields)])
 }

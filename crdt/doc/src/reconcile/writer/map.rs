@@ -5,7 +5,7 @@
 //! delete the rest. Other maps and lists stay unmarked, which saves an event and keeps them readable by older
 //! replicas.
 
-use super::{create, leaf, list, template, text, tree};
+use super::{create, leaf, list, template, text, tree, variant};
 use crate::api::edit::{ListMut, MapMut, Place};
 use crate::reconcile::part::Part;
 use crate::reconcile::plan::{ListPlan, MapPlan, Pair, TreePlan};
@@ -34,6 +34,9 @@ pub(crate) fn edit_shown(map: &mut MapMut<'_>, pair: Pair<'_>) {
 }
 
 fn apply(map: &mut MapMut<'_>, plan: MapPlan<'_>) {
+    for noted in plan.variants.into_iter().flatten() {
+        variant::note(map, noted);
+    }
     for (key, emptied) in plan.removed {
         match emptied {
             Some(old) => empty(map, key, old),

@@ -124,7 +124,7 @@ impl InitialContent<'_> {
     }
 
     /// The initial records that may take a placeholder of a list, each with that placeholder.
-    fn placed_in(&self, list: &Path) -> Vec<(NodeIdx, Dot)> {
+    pub(super) fn placed_in(&self, list: &Path) -> Vec<(NodeIdx, Dot)> {
         let nodes = self.state.nodes();
         let mut placed = Vec::new();
         for (name, record) in nodes.number_at(list).into_iter().flat_map(|list| nodes.reservations_in(list)) {

@@ -97,6 +97,30 @@ pub(crate) struct Intent {
     pub(crate) starts: SortedMap<String, Node>,
     /// For a record that was moved, its index among the moved records.
     pub(crate) moved: Option<usize>,
+    /// For a record that can change its variant, its fields before and after.
+    pub(crate) variants: Option<[Fields; 2]>,
+}
+
+/// The names of the fields of a variant.
+#[derive(Clone, Debug)]
+pub(crate) struct Fields {
+    pub(crate) names: Vec<String>,
+    /// Whether they include the optional fields that the value lacks.
+    pub(crate) is_complete: bool,
+}
+
+impl Fields {
+    /// `None` unless the entries are those of a struct.
+    pub(crate) fn of(entries: &Entries, absent: &Absent) -> Option<Fields> {
+        let skipped = match absent {
+            Absent::Keep { skipped } | Absent::Exact { skipped } => Some(skipped),
+            Absent::Flattened => None,
+            Absent::Delete | Absent::Known(_) => return None,
+        };
+        let mut names: SortedSet<String> = entries.keys().cloned().collect();
+        names.extend(skipped.into_iter().flatten().map(|name| (*name).to_owned()));
+        Some(Fields { names: names.into_iter().collect(), is_complete: skipped.is_some() })
+    }
 }
 
 impl Absent {
