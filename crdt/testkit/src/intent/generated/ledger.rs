@@ -28,6 +28,8 @@ const MAX_DEPTH: usize = 12;
 #[derive(Default)]
 pub(super) struct Sight {
     pub(super) value: Value,
+    /// The same with the fields of earlier variants, which a struct leaves in the document.
+    pub(super) stored: Value,
     pub(super) trash: Value,
     pub(super) conflicts: Value,
 }
@@ -189,12 +191,12 @@ impl Sight {
     /// Checks that each record which an edit has removed is in the trash, or has been written again.
     pub(super) fn check_trash(&self, before: &Value, wanted: &Value) -> Checked {
         let rewritten: Vec<&str> = ids(wanted).into_iter().map(|(_, id)| id).collect();
-        let trashed = tokens(&self.trash);
+        let kept = &(&tokens(&self.trash) | &tokens(&self.stored)) | &tokens(wanted);
         for (path, id) in ids(before).into_iter().filter(|(_, id)| !rewritten.contains(id)) {
             let Some(record) = before.pointer(&pointer(&path)).filter(|_| is_record(&path, id)) else {
                 continue;
             };
-            let is_kept = tokens(&record["title"]).is_subset(&(&trashed | &tokens(wanted)));
+            let is_kept = tokens(&record["title"]).is_subset(&kept);
             require(is_kept, Law::NothingVanishes, || format!("{record} has skipped the trash in {self}"))?;
         }
         Ok(())

@@ -287,8 +287,9 @@ impl User {
             let container = value.as_str().and_then(|text| serde_json::from_str(text).ok());
             conflicts.push(container.unwrap_or(value));
         }
-        let value = read(json!(self.doc.value()));
-        self.sight = Rc::new(Sight { value, trash: trash.collect(), conflicts: conflicts.into() });
+        let stored = json!(self.doc.value());
+        let value = read(stored.clone());
+        self.sight = Rc::new(Sight { value, stored, trash: trash.collect(), conflicts: conflicts.into() });
     }
 
     fn expect(&self, wanted: &Value, step: &str) -> Checked {
