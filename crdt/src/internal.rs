@@ -7,7 +7,10 @@ pub use crdt_core::internal::{apply_as_peer, sorted};
 pub use crdt_doc::internal::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumber, ShownNode};
 #[cfg(feature = "serde")]
 #[doc(no_inline)]
-pub use crdt_doc::internal::{ID_FIELDS, Passage, block_id, diff_lines, is_other_record, match_passages};
+pub use crdt_doc::internal::{
+    IdScope, Passage, ShapeRule, UNASSIGNED_IDS, block_id, diff_lines, is_other_record, match_passages,
+    record_id,
+};
 #[cfg(feature = "json")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{Outline, Runs, Splice};

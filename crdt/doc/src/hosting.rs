@@ -19,8 +19,10 @@ pub use crate::api::read::rich::Formatter;
 pub use crate::encoding::runs::{with_runs, without_runs};
 #[cfg(feature = "serde")]
 pub use crate::matching::elements::{Passage, is_other_record, match_passages};
-pub use crate::matching::ids::{ID_FIELDS, block_id};
+pub use crate::matching::ids::{IdScope, UNASSIGNED_IDS, block_id, record_id};
 pub use crate::matching::text::diff_lines;
+#[cfg(feature = "serde")]
+pub use crate::reconcile::shape::Rule as ShapeRule;
 pub use bulk::{freed_bytes, live_bytes};
 pub use savepoint::Savepoint;
 

@@ -34,7 +34,7 @@ mod moves;
 mod part;
 mod plan;
 mod pointer;
-mod shape;
+pub(crate) mod shape;
 mod unknown_members;
 mod write;
 mod writer;

@@ -1,6 +1,7 @@
 //! Reads and writes whole values.
 
 use crdt::doc::{MapMut, Ref, Scalar, Shape, Value, ValueError, ValueErrorKind};
+use crdt::internal::{IdScope, ShapeRule, UNASSIGNED_IDS};
 use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
@@ -39,10 +40,18 @@ impl Expected {
     }
 }
 
-/// The fields that identify a record, best first.
-#[wasm_bindgen(js_name = idFields)]
-pub fn id_fields() -> Vec<String> {
-    crdt::internal::ID_FIELDS.map(String::from).into()
+/// What `record_id` goes by. JavaScript asks once, because a call for each record would slow down large lists.
+#[wasm_bindgen(js_name = idRule)]
+pub fn id_rule() -> JsValue {
+    let fields = |scope: IdScope| Value::List(scope.fields().map(Value::from).collect());
+    let unassigned = Value::List(UNASSIGNED_IDS.iter().cloned().map(Value::from).collect());
+    Packer::build(|out| {
+        out.object(&[
+            ("document", &fields(IdScope::Document)),
+            ("collection", &fields(IdScope::Collection)),
+            ("unassigned", &unassigned),
+        ]);
+    })
 }
 
 /// Every other container hides an empty map or list under its key.
@@ -72,20 +81,15 @@ pub(crate) fn unpack_shape(rules: &[u8]) -> Result<Option<Shape>> {
         });
         let shape = shape.unwrap_or_default();
         Ok(Some(match rule {
-            "text" => shape.text(pattern),
-            "counter" => shape.counter(pattern),
-            "flag" => shape.flag(pattern),
-            "set" => shape.set(pattern),
-            "atomic" => shape.atomic(pattern),
-            "movable" => shape.movable(pattern),
             "declared" => shape.declared(),
-            "template" => shape.template(pattern),
-            "resettable" => shape.resettable(pattern),
             // The patterns of a schema start at the value, even if they select nothing in it.
             "placed" => shape.at(""),
-            "key" => shape.key(pattern, field),
-            "tag" => shape.tag(pattern, field),
-            _ => return Err(type_error(format_args!("a shape has no rule {rule:?}"))),
+            name => {
+                let Some((_, rule)) = ShapeRule::of_javascript().find(|(known, _)| *known == name) else {
+                    return Err(type_error(format_args!("a shape has no rule {name:?}")));
+                };
+                shape.rule(pattern, rule.with_field(field))
+            }
         }))
     })
 }

@@ -27,7 +27,7 @@ use crdt_core::internal::sorted::SortedMap;
 use super::diff::{hunks, longest_ascending};
 use super::identity::{Identity, Ids, is_read_from};
 use super::likeness::{Clue, Profile, Rank};
-use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD};
+use crate::matching::ids::IdScope;
 use crate::value::Value;
 use crate::value::convert::node::{ListKind, Node};
 
@@ -86,7 +86,7 @@ pub fn is_other_record(old: &Value, new: &Value, key: Option<&str>, is_element: 
         record.as_map().is_some_and(|fields| fields.contains_key(field))
             || is_element && identity.id(record, field).is_some()
     };
-    let usual = ID_FIELDS.into_iter().filter(|field| is_element || *field != WEAK_ID_FIELD);
+    let usual = if is_element { IdScope::Collection } else { IdScope::Document }.fields();
     let has_ids = key.into_iter().chain(usual).any(|field| has(old, field) && has(new, field));
     has_ids && element_matches(from_ref(old), from_ref(new), key) == [ElementMatch::New]
 }

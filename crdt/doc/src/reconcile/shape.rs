@@ -1,9 +1,12 @@
 //! [`Shape`]: says which parts of a value are texts, counters, flags or sets, and how list elements are matched.
 
+mod rule;
 mod typos;
 
+pub use rule::Rule;
+
 use crate::matching::identity::Identity;
-use crate::matching::ids::{ID_FIELDS, id_of};
+use crate::matching::ids::{IdScope, id_of};
 use crate::value::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::pointer::keys_of;
@@ -58,22 +61,6 @@ enum Holder {
     Map,
     List,
     Set,
-}
-
-#[derive(Clone, Debug)]
-enum Rule {
-    Text,
-    Counter,
-    Flag,
-    Set,
-    Bytes,
-    Key(String),
-    Exact,
-    Tag(String),
-    Atomic,
-    Movable,
-    Template,
-    Resettable,
 }
 
 impl Shape {
@@ -221,7 +208,10 @@ impl Shape {
         self
     }
 
-    fn rule(mut self, pattern: &str, rule: Rule) -> Self {
+    /// Adds a rule that has been chosen by its name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rule(mut self, pattern: &str, rule: Rule) -> Self {
         let mut pattern = keys_of(pattern);
         pattern.dedup_by(|a, b| a == "**" && b == "**");
         // The other rules have to know which lists are sets.
@@ -318,7 +308,7 @@ impl Shape {
                 fields.push(field.as_str());
             }
         }
-        fields.extend(ID_FIELDS);
+        fields.extend(IdScope::Collection.fields());
         fields
     }
 }

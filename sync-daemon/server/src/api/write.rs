@@ -27,6 +27,7 @@ mod task;
 
 use std::time::Duration;
 
+use crdt::internal::ShapeRule;
 use crdt::sync::{Kind, MAX_TRANSFER};
 use futures_util::FutureExt;
 use hyper::StatusCode;
@@ -200,39 +201,36 @@ async fn write_json(mut request: Request, write: Write, parse: Parse, creates: O
     Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
 }
 
+/// Adds a rule for one value of its parameter.
+fn with_rule(options: JsonOptions, rule: &ShapeRule, pointer: &str) -> Result<JsonOptions, Problem> {
+    if !matches!(rule, ShapeRule::Key(_)) {
+        if !pointer.starts_with('/') {
+            return Err(Problem::parameter(
+                rule.name(),
+                "a JSON pointer that starts with a slash, such as /body",
+            ));
+        }
+        return Ok(options.rule(rule.clone(), pointer));
+    }
+    // The pointer of a key names both the list and the field.
+    let parts = pointer.rsplit_once("/*/");
+    let Some((list, field)) = parts.filter(|(list, field)| list.starts_with('/') && !field.contains('/'))
+    else {
+        return Err(Problem::parameter(
+            rule.name(),
+            "a JSON pointer to a field of all elements of a list, such as /rows/*/sku",
+        ));
+    };
+    Ok(options.key(list, &field.replace("~1", "/").replace("~0", "~")))
+}
+
 /// Reads the parameters that say how JSON is written, such as `?text=` and `?declared=`.
 fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     let mut options = JsonOptions::default();
-    type Rule = fn(JsonOptions, &str) -> JsonOptions;
-    let rules: [(_, Rule); 6] = [
-        ("text", JsonOptions::text),
-        ("counter", JsonOptions::counter),
-        ("set", JsonOptions::set),
-        ("movable", JsonOptions::movable),
-        ("template", JsonOptions::template),
-        ("resettable", JsonOptions::resettable),
-    ];
-    for (name, rule) in rules {
-        for pattern in request.query_all(name) {
-            if !pattern.starts_with('/') {
-                return Err(Problem::parameter(
-                    name,
-                    "a JSON pointer that starts with a slash, such as /body",
-                ));
-            }
-            options = rule(options, &pattern);
+    for (name, rule) in ShapeRule::of_http() {
+        for pointer in request.query_all(name) {
+            options = with_rule(options, rule, &pointer)?;
         }
-    }
-    for pattern in request.query_all("key") {
-        let parts = pattern.rsplit_once("/*/");
-        let Some((list, field)) = parts.filter(|(list, field)| list.starts_with('/') && !field.contains('/'))
-        else {
-            return Err(Problem::parameter(
-                "key",
-                "a JSON pointer to a field of all elements of a list, such as /rows/*/sku",
-            ));
-        };
-        options = options.key(list, &field.replace("~1", "/").replace("~0", "~"));
     }
     if docs::flag(request, "declared")? {
         options = options.declared();
@@ -304,5 +302,21 @@ impl From<JsonError> for Problem {
     fn from(error: JsonError) -> Self {
         let status = StatusCode::from_u16(error.status()).unwrap_or(StatusCode::BAD_REQUEST);
         Problem::new(status, error.code(), &error).with_conflicts(error.conflicts())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A route lists its parameters in the order in which a refusal names them, so it cannot take them from the table.
+    #[test]
+    fn a_put_and_a_patch_take_every_rule() {
+        for route in &ROUTES[..2] {
+            let known = route.parameters.unwrap_or_default();
+            for (name, _) in ShapeRule::of_http() {
+                assert!(known.contains(&name), "{:?} does not take {name}", route.method);
+            }
+        }
     }
 }

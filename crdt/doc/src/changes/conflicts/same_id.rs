@@ -5,7 +5,7 @@ use crdt_core::internal::sorted::SortedMap;
 
 use super::{ConflictFinder, is_initial};
 use crate::changes::change::{Candidate, Conflict, Rule};
-use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD};
+use crate::matching::ids::{IdScope, read_id};
 use crate::state::path::Path;
 use crate::value::Scalar;
 
@@ -19,10 +19,8 @@ impl ConflictFinder<'_> {
         }
         let mut by_id = SortedMap::<(String, &Scalar), Vec<Record>>::new();
         for record in self.state.listed_maps(&Path::default()) {
-            let mut fields = ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD);
-            if let Some((event, id)) = fields.find_map(|field| self.state.plain_field(&record, field))
-                && *id != Scalar::Null
-            {
+            let field = |name: &str| self.state.plain_field(&record, name);
+            if let Some((_, (event, id))) = read_id(IdScope::Document.fields(), field, |(_, id)| Some(id)) {
                 by_id.entry((self.state.keys_to(&record), id)).or_default().push((event, record));
             }
         }

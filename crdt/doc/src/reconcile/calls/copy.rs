@@ -5,7 +5,7 @@ use crdt_core::internal::sorted::SortedMap;
 use super::restore::Excerpt;
 use crate::api::doc::Doc;
 use crate::api::edit::{ListMut, MapMut, Place};
-use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD};
+use crate::matching::ids::{IdScope, read_id};
 use crate::reconcile::part::Part;
 use crate::reconcile::plan::Pair;
 use crate::reconcile::pointer::{APPEND, Route, Slot, Target, follow};
@@ -159,14 +159,11 @@ fn renew_ids(
 /// The field `key` does not count, because it may be content, which a copy must keep.
 fn id_of(record: &Part) -> Option<(&'static str, &Scalar)> {
     let Part::Map(entries) = record else { return None };
-    ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD).find_map(|field| {
-        match entries.get(field)? {
-            Part::Leaf(ContainerType::Register, Value::Scalar(id)) if *id != Scalar::Null => {
-                Some((field, id))
-            }
-            _ => None,
-        }
-    })
+    let plain_field = |field: &str| match entries.get(field)? {
+        Part::Leaf(ContainerType::Register, Value::Scalar(id)) => Some(id),
+        _ => None,
+    };
+    read_id(IdScope::Document.fields(), plain_field, |id| Some(id))
 }
 
 /// The key that a record has in a map that is keyed by id.

@@ -7,7 +7,7 @@ use super::{count_parts, divisible};
 use crate::api::doc::derived::derive;
 use crate::api::edit::{MapMut, Spot};
 use crate::graph::derived::{Family, Purpose};
-use crate::matching::ids::id_of;
+use crate::matching::ids::first_id_field;
 use crate::reconcile::writer::leaf::show_as_list_when_empty;
 use crate::state::initial::homes::home;
 use crate::state::initial::records::family_of_placements;
@@ -96,7 +96,7 @@ fn elements<'n>(keys: &str, list: &'n Node) -> Option<Vec<Record<'n>>> {
         let Node::Map(fields, _, MapKind::Record | MapKind::Tagged(_)) = item else { return None };
         let (field, id) = match named {
             Some(field) => (field, fields.get(field)?.as_scalar()?),
-            None => id_of(item)?,
+            None => first_id_field(item)?,
         };
         Some((home(keys, field, id), fields))
     };

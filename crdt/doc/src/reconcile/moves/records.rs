@@ -1,6 +1,6 @@
 //! [`Records`]: which parts of a written value a shape calls records.
 
-use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD, is_stored_by_id, record_id};
+use crate::matching::ids::{IdScope, is_stored_by_id, record_id};
 use crate::matching::relocated::{Found, Gone, Search, holds_loosely, is_opaque};
 use crate::reconcile::shape::Shape;
 use crate::value::Value;
@@ -39,7 +39,7 @@ impl Records {
             return record_id(record, self.shape.id_fields());
         }
         // The key of a list, such as the article of an order line, may also occur in other lists.
-        record_id(record, ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD))
+        record_id(record, IdScope::Document.fields())
     }
 
     /// `record` is the part at these keys, if that has an id.

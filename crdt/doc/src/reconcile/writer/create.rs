@@ -8,7 +8,7 @@
 use super::map::{shown_type, write_entry};
 use super::{empty, leaf, list, template};
 use crate::api::edit::MapMut;
-use crate::matching::ids::id_of;
+use crate::matching::ids::{first_id_field, id_of};
 use crate::reconcile::defaults::{adds_up, as_plain, is_struct};
 use crate::reconcile::plan::Pair;
 use crate::state::path::{ContainerType, Key};
@@ -50,7 +50,7 @@ pub(crate) fn instead_of(
 fn merges_with_others(new: &Node) -> bool {
     match new {
         Node::Scalar(_, kind) => leaf::merges(*kind),
-        _ => id_of(new).is_none(),
+        _ => first_id_field(new).is_none(),
     }
 }
 
@@ -80,11 +80,12 @@ fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node, within: Within) {
     map.delete(key);
     match new {
         Node::Map(entries, absent, _) if !entries.is_empty() => {
-            if let Some((_, id)) = id_of(new).filter(|_| map.0.state().nodes().has_moves()) {
+            let id = id_of(new).or_else(|| first_id_field(new));
+            if let Some((_, id)) = id.filter(|_| map.0.state().nodes().has_moves()) {
                 map.0.dedicate_key(key, id);
             }
             // Other apps may read a JSON object with an id as a struct.
-            let is_struct = id_of(new).is_some() || matches!(absent, Absent::Keep { .. });
+            let is_struct = first_id_field(new).is_some() || matches!(absent, Absent::Keep { .. });
             if is_struct && !within.is_struct {
                 map.0.delete_key_on_undo(key);
             } else if entries.values().any(|field| field.as_scalar().is_some()) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crdt::doc::Shape;
+pub(super) use crdt::internal::ShapeRule as Rule;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::DocId;
 use json_patch::jsonptr::{Pointer, Token};
@@ -32,17 +33,6 @@ pub struct JsonOptions {
     is_typed: bool,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
     document: Option<DocId>,
-}
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Rule {
-    Text,
-    Counter,
-    Set,
-    Key(String),
-    Movable,
-    Template,
-    Resettable,
 }
 
 impl JsonOptions {
@@ -196,8 +186,8 @@ impl JsonOptions {
     pub(super) fn only_for_docs(&self) -> Option<&'static str> {
         let options = [
             ("declared", self.is_declared),
-            ("template", self.has_rule(&Rule::Template)),
-            ("resettable", self.has_rule(&Rule::Resettable)),
+            (Rule::Template.name(), self.has_rule(&Rule::Template)),
+            (Rule::Resettable.name(), self.has_rule(&Rule::Resettable)),
             ("empty_trash", self.trash_age.is_some()),
         ];
         options.into_iter().find_map(|(name, is_set)| is_set.then_some(name))
@@ -233,7 +223,10 @@ impl JsonOptions {
         self.document.as_ref().map(DocId::as_str)
     }
 
-    fn rule(mut self, rule: Rule, pattern: &str) -> Self {
+    /// Adds one of the rules that the HTTP API has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rule(mut self, rule: Rule, pattern: &str) -> Self {
         // The paths of the command line have no leading slash.
         let slash = if pattern.starts_with('/') { "" } else { "/" };
         self.rules.insert((rule, format!("{slash}{pattern}")));
@@ -326,15 +319,7 @@ impl JsonOptions {
 
     pub(super) fn shape(&self) -> Shape {
         let start = if self.is_declared { Shape::new().declared() } else { Shape::new() };
-        self.rules.iter().fold(start, |shape, (rule, pattern)| match rule {
-            Rule::Text => shape.text(pattern),
-            Rule::Counter => shape.counter(pattern),
-            Rule::Set => shape.set(pattern),
-            Rule::Key(field) => shape.key(pattern, field),
-            Rule::Movable => shape.movable(pattern),
-            Rule::Template => shape.template(pattern),
-            Rule::Resettable => shape.resettable(pattern),
-        })
+        self.rules.iter().fold(start, |shape, (rule, pattern)| shape.rule(pattern, rule.clone()))
     }
 }
 

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crdt::doc::Value;
+use crdt::internal::IdScope;
 
 use super::alignment::{Alignment, Gap};
 use super::review::{Change, Review, Side};
-use super::tally::record_id;
+use super::tally::id_as_json;
 use super::text::node_type;
 
 /// One list in the base, the write and the document.
@@ -21,6 +22,7 @@ struct Lists<'v> {
     their_additions: BTreeMap<String, Vec<Range<usize>>>,
     /// The records among those, by the JSON of their ids.
     their_records: BTreeMap<String, &'v Value>,
+    id_scope: IdScope,
 }
 
 impl<'v> Lists<'v> {
@@ -28,14 +30,15 @@ impl<'v> Lists<'v> {
         let ours = Alignment::new(base, written, key);
         let theirs = Alignment::new(base, current, key);
         let mut their_additions: BTreeMap<String, Vec<Range<usize>>> = BTreeMap::new();
+        let id_scope = IdScope::of_lists(&[written, current]);
         let mut their_records = BTreeMap::new();
         for gap in theirs.gaps() {
             for element in theirs.added(gap).into_iter().map(|index| &current[index]) {
                 their_additions.entry(element.to_string()).or_default().push(gap.old.clone());
-                their_records.extend(record_id(element).map(|id| (id, element)));
+                their_records.extend(id_as_json(element, id_scope).map(|id| (id, element)));
             }
         }
-        Lists { base, written, current, ours, theirs, their_additions, their_records }
+        Lists { base, written, current, ours, theirs, their_additions, their_records, id_scope }
     }
 
     /// What the write has of an element of the base.
@@ -236,8 +239,9 @@ impl Review<'_> {
             self.take_back(change);
             return None;
         }
-        let namesake =
-            record_id(element).and_then(|id| lists.their_records.get(&id)).filter(|_| !change.is_move);
+        let namesake = id_as_json(element, lists.id_scope)
+            .and_then(|id| lists.their_records.get(&id))
+            .filter(|_| !change.is_move);
         let mut neighbours = gap.start.checked_sub(1).into_iter().chain([gap.end]);
         let takes_typing = neighbours.any(|index| {
             let Some(line) = lists.base.get(index) else { return false };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdt::doc::{Scalar, Value};
-use crdt::internal::ID_FIELDS;
+use crdt::internal::{IdScope, record_id};
 
 use super::Snapshot;
 use super::text::{OBJECT, are_runs, field, letters, node_type};
@@ -59,7 +59,7 @@ impl Counter {
             }
             Value::Map(_) if node_type(value).is_some() => self.add_node(value),
             Value::Map(entries) => {
-                if let Some(id) = record_id(value) {
+                if let Some(id) = id_as_json(value, IdScope::Document) {
                     self.count(Token::Id(id));
                 }
                 for (key, entry) in entries {
@@ -134,10 +134,8 @@ fn marks_of(run: &Value) -> Vec<String> {
 }
 
 /// The JSON of a record's id.
-pub(super) fn record_id(value: &Value) -> Option<String> {
-    let id = ID_FIELDS.iter().find_map(|name| field(value, name))?;
-    let is_assigned = id.as_i64().is_some() || id.as_str().is_some_and(|id| !id.is_empty());
-    is_assigned.then(|| id.to_string())
+pub(super) fn id_as_json(record: &Value, scope: IdScope) -> Option<String> {
+    record_id(record, scope.fields()).map(|(_, id)| id.to_string())
 }
 
 impl Tally {

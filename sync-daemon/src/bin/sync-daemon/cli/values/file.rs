@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use crdt::internal::ShapeRule;
 use crdt::sync::DocId;
 use hyper::Method;
 use serde::Deserialize;
@@ -77,19 +78,27 @@ pub(super) async fn put(doc: &str, args: FileArgs, write: WriteArgs) -> anyhow::
 }
 
 impl FileArgs {
+    /// The values of the flag for a rule.
+    fn pointers(&self, rule: &ShapeRule) -> &[String] {
+        match rule {
+            ShapeRule::Text => &self.text,
+            ShapeRule::Counter => &self.counter,
+            ShapeRule::Set => &self.set,
+            ShapeRule::Key(_) => &self.key,
+            ShapeRule::Movable => &self.movable,
+            ShapeRule::Template => &self.template,
+            ShapeRule::Resettable => &self.resettable,
+            ShapeRule::Flag | ShapeRule::Bytes | ShapeRule::Exact | ShapeRule::Tag(_) | ShapeRule::Atomic => {
+                &[]
+            }
+        }
+    }
+
     fn query(&self) -> String {
-        let rules = [
-            ("text", &self.text),
-            ("counter", &self.counter),
-            ("set", &self.set),
-            ("key", &self.key),
-            ("movable", &self.movable),
-            ("template", &self.template),
-            ("resettable", &self.resettable),
-        ];
-        let patterns = rules.into_iter().flat_map(|(name, pointers)| {
+        let patterns = ShapeRule::of_http().flat_map(|(name, rule)| {
             // The other paths of the command line have no leading slash.
-            let pointers = pointers.iter().map(|pointer| pointer.strip_prefix('/').unwrap_or(pointer));
+            let pointers =
+                self.pointers(rule).iter().map(|pointer| pointer.strip_prefix('/').unwrap_or(pointer));
             pointers.map(move |pointer| format!("{name}=/{}", encode_percent(pointer)))
         });
         let parameters = patterns.chain(self.strings.iter().map(|kind| format!("strings={kind}")));
