@@ -1,8 +1,13 @@
 // Deletes by the rules of a declared shape, which send records to the trash. Typed and untyped handles share this.
 
+import { isPlainObject } from '../check.js'
 import type { Engine } from '../engine.js'
+import { Expected } from '../generated/bindings.js'
+import { holdsIds } from '../ids.js'
 import type { Locator } from '../locator.js'
 import { pack } from '../packed.js'
+import type { Shape } from '../types.js'
+import { below, type Handle } from './handle.js'
 
 /** The rules of a shape, each as its name and its pattern. */
 export type Rules = string[][]
@@ -15,4 +20,45 @@ export function defaultRules(engine: Engine): Rules | undefined {
 export function deleteValue(engine: Engine, value: Locator, rules: Rules): void {
   engine.raw.deleteValue(value, pack(rules))
   engine.updated('local')
+}
+
+/** Whether deleting a value by the default rules puts something into the trash. */
+export function holdsMaps(value: unknown): boolean {
+  if (Array.isArray(value)) return value.some(holdsMaps)
+  return isPlainObject(value) && Object.keys(value).length > 0
+}
+
+function locate(handle: Handle<unknown>, key: string | undefined): Locator {
+  return key === undefined ? handle.locator : below(handle, key)
+}
+
+/** A handle's own value, or that under one of its keys. It is read only if the document has a trash. */
+function valueAtRisk(handle: Handle<unknown>, key: string | undefined): unknown {
+  const { raw } = handle.engine
+  return raw.isDeclared() ? raw.get(locate(handle, key), Expected.Any) : undefined
+}
+
+/** Runs a checked write of another type over a handle's value, or that under a key. Maps in the old value go to the trash first. */
+export function writeOver(handle: Handle<unknown>, key: string | undefined, write: () => void): void {
+  const { engine } = handle
+  if (!holdsMaps(valueAtRisk(handle, key))) {
+    write()
+    engine.updated('local')
+    return
+  }
+  engine.transact(() => {
+    deleteValue(engine, locate(handle, key), [['declared']])
+    write()
+  })
+}
+
+/** The shape for an untyped write. One that could destroy the records of a declared document counts as declared. */
+export function shapeOver(
+  handle: Handle<unknown>,
+  key: string | undefined,
+  shape?: Shape,
+): Shape | undefined {
+  // `packShape` refuses anything but an object.
+  const isOpen = shape === undefined || (isPlainObject(shape) && !shape.declared)
+  return isOpen && holdsIds(valueAtRisk(handle, key)) ? { ...shape, declared: true } : shape
 }

@@ -18,7 +18,7 @@ import { checkSchema, type Schema } from '../schema/schema.js'
 import { UNTYPED, type Source } from '../snapshot/snapshot.js'
 import type { Input, Scalar, Shape, Storable, Value } from '../types.js'
 import { copyToIndex, copyToKey, type CopyOptions } from './copies.js'
-import { defaultRules, deleteValue } from './deletion.js'
+import { defaultRules, deleteValue, shapeOver, writeOver } from './deletion.js'
 import { below, Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
 import { moveToIndex, moveToKey, type Movable } from './moves.js'
@@ -76,7 +76,7 @@ export class MapHandle extends Handle<Record<string, Value>> {
     return new MapHandle(this.engine, address)
   }
 
-  /** A typed handle for this map. It writes nothing. */
+  /** A typed handle for this map. It writes nothing. In a declared document, the schema counts as declared. */
   as<Typed>(schema: Schema<unknown, unknown, Typed, 'map'>): Typed {
     checkSchema(schema, 'schema', 'an object or record schema', ['map'])
     return schema.open(this.engine, this.address)
@@ -84,19 +84,34 @@ export class MapHandle extends Handle<Record<string, Value>> {
 
   /**
    * Replaces the value under a key. Objects become maps and arrays become lists. Of concurrent writes, the latest wins as a whole.
-   * An empty object or array only deletes the entries that this replica has seen.
+   * An empty object or array only deletes the entries that this replica has seen. In a declared document, the records that the
+   * old value loses go to the trash. To merge with concurrent edits of a text or a counter, use its handle or `reconcile`.
    */
   put<Data extends object>(key: string, value: Input | (Data & Storable<Data>), shape?: Shape): void {
     const { raw } = this.engine
-    if (isScalar(value) && shape === undefined)
-      raw.mapPut(this.locator, checkString(key, 'key'), checkScalar(value, 'value'))
-    else raw.mapPutValue(this.locator, segment(key), packValue(value, 'value'), packShape(shape))
+    if (isScalar(value) && shape === undefined) {
+      const scalar = checkScalar(value, 'value')
+      writeOver(this, checkString(key, 'key'), () => {
+        raw.mapPut(this.locator, key, scalar)
+      })
+      return
+    }
+    raw.mapPutValue(
+      this.locator,
+      segment(key),
+      packValue(value, 'value'),
+      packShape(shapeOver(this, key, shape)),
+    )
     this.engine.updated('local')
   }
 
   /** Changes the content to this object. Only the differences become edits, so concurrent edits of other parts stay. */
   reconcile<Data extends object>(value: Data & Storable<Data>, shape?: Shape): void {
-    this.engine.raw.reconcile(this.locator, packObject(value, 'value'), packShape(shape))
+    this.engine.raw.reconcile(
+      this.locator,
+      packObject(value, 'value'),
+      packShape(shapeOver(this, undefined, shape)),
+    )
     this.engine.updated('local')
   }
 
@@ -277,11 +292,17 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
 
   /** Replaces an element. */
   put(index: number, value: Element, shape?: Shape): void {
-    this.engine.raw.listPut(
+    const { raw } = this.engine
+    checkIndex(index, 'index')
+    const packed = packValue(value, 'value')
+    // Only the old element is read, because the list may be long. An index beyond the end is refused below.
+    const old =
+      raw.isDeclared() && index < this.length ? this.withAddress(this.elementAddress(index)) : undefined
+    raw.listPut(
       this.locator,
-      checkIndex(index, 'index'),
-      packValue(value, 'value'),
-      packShape(shape),
+      index,
+      packed,
+      packShape(old === undefined ? shape : shapeOver(old, undefined, shape)),
     )
     this.engine.updated('local')
   }
@@ -291,7 +312,7 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
     this.engine.raw.reconcile(
       this.locator,
       packValue(checkArray(values, 'values'), 'values'),
-      packShape(shape),
+      packShape(shapeOver(this, undefined, shape)),
     )
     this.engine.updated('local')
   }

@@ -4,7 +4,7 @@ import { checkIndex, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { copyToIndex, copyToKey, type CopyOptions } from '../handles/copies.js'
-import { deleteValue } from '../handles/deletion.js'
+import { deleteValue, writeOver } from '../handles/deletion.js'
 import { below, Handle, segment } from '../handles/handle.js'
 import { checkFits, moveToIndex, moveToKey, type Movable } from '../handles/moves.js'
 import { MapHandle } from '../handles/nested.js'
@@ -13,6 +13,7 @@ import { Locator } from '../locator.js'
 import { Packer, Tag } from '../packed.js'
 import type { Source } from '../snapshot/snapshot.js'
 import { packPart, packTyped, putPacked, readTyped } from './containers.js'
+import type { Declaration } from './declaration.js'
 import { adopt, putDeclared } from './declared.js'
 import { reconcile } from './reconcile.js'
 import { declaredRules } from './records.js'
@@ -34,8 +35,10 @@ export class ValueHandle<Type> extends Handle<Type> {
   }
 
   set(value: Type): void {
-    this.engine.raw.editLeaf(this.locator, Leaf.Plain, this.schema.behaviour.check(value, 'value'))
-    this.engine.updated('local')
+    const checked = this.schema.behaviour.check(value, 'value')
+    writeOver(this, undefined, () => {
+      this.engine.raw.editLeaf(this.locator, Leaf.Plain, checked)
+    })
   }
 
   toJSON(): Type {
@@ -78,7 +81,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** All edits go through this handle, so it is the one that keeps the node number. */
   private readonly map: MapHandle
   /** @internal */
-  readonly records: Records | undefined
+  protected readonly declaration: Declaration | undefined
 
   /** @internal */
   constructor(
@@ -86,23 +89,31 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
     address: string,
     schema: Schema,
     fieldAt: (key: string) => Schema,
-    records?: Records,
+    declaration?: Declaration,
   ) {
     super(engine, address)
     this.schema = schema
     this.fieldAt = fieldAt
-    this.records = records
+    this.declaration = declaration
     this.map = new MapHandle(engine, address)
+  }
+
+  /** @internal */
+  get records(): Records | undefined {
+    return this.declaration?.recordsIn(this.engine)
   }
 
   /** The handle for a key. */
   at<Key extends keyof Of & string>(key: Key): HandleOf<Of[Key]> {
-    return this.field(key).behaviour.open(this.engine, this.address + segment(key), this.records)
+    return this.field(key).behaviour.open(this.engine, this.address + segment(key), this.declaration)
   }
 
   /**
    * Replaces the value under a key. Of concurrent writes, the latest wins as a whole. A value whose schema has movable records
-   * inside is reconciled instead, so that they stay the same records.
+   * inside is reconciled instead, so that they stay the same records. In a declared document, so is one with records or sets.
+   *
+   * A text or a counter is replaced, together with what others type or add concurrently. To merge with that, call `reconcile`, or
+   * edit it through `at(key)`.
    */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
     const { kind, behaviour } = this.field(key)
@@ -139,7 +150,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   moveHere<Key extends keyof Of & string>(key: Key, source: SourceFor<Of[Key]>): HandleOf<Of[Key]> {
     checkFits(source, this.at(key))
     const address = declaring(this, () => moveToKey(source, this, key))
-    return this.field(key).behaviour.open(this.engine, address, this.records)
+    return this.field(key).behaviour.open(this.engine, address, this.declaration)
   }
 
   /** Like `MapHandle.copyHere`, for a container with the schema of this key. */
@@ -150,7 +161,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   ): HandleOf<Of[Key]> {
     checkFits(source, this.at(key))
     const address = declaring(this, () => copyToKey(source, this, key, options))
-    return this.field(key).behaviour.open(this.engine, address, this.records)
+    return this.field(key).behaviour.open(this.engine, address, this.declaration)
   }
 
   /** Deletes a key, together with concurrent edits inside its value. With a declared schema, records go to the trash instead. */
@@ -177,7 +188,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
 
   /** @internal */
   withAddress(address: string): Movable {
-    return this.schema.behaviour.open(this.engine, address, this.records) as Movable
+    return this.schema.behaviour.open(this.engine, address, this.declaration) as Movable
   }
 
   /** The same map without a schema, which also has the keys that the schema does not know. */
@@ -211,12 +222,13 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
   override at<Key extends string>(key: Key): HandleOf<Record<string, Entry>[Key]> {
     const { kind, behaviour } = this.field(key)
     const entry = below(this, key)
-    if (kind === 'map') return behaviour.open(this.engine, this.engine.raw.recordAddress(entry), this.records)
+    if (kind === 'map')
+      return behaviour.open(this.engine, this.engine.raw.recordAddress(entry), this.declaration)
     const canMove = kind === 'list' || kind === 'text'
     return behaviour.open(
       this.engine,
       canMove ? this.engine.raw.anchored(entry) : entry.address,
-      this.records,
+      this.declaration,
     )
   }
 
@@ -265,15 +277,19 @@ function editUpTo<Result>(
 export class TypedListHandle<Element extends ElementSchema> extends ListBase<Infer<Element>> {
   private readonly schema: Schema
   private readonly element: ElementSchema
-  /** @internal */
-  readonly records: Records | undefined
+  private readonly declaration: Declaration | undefined
 
   /** @internal */
-  constructor(engine: Engine, address: string, schema: Schema, element: Element, records?: Records) {
+  constructor(engine: Engine, address: string, schema: Schema, element: Element, declaration?: Declaration) {
     super(engine, address)
     this.schema = schema
     this.element = element
-    this.records = records
+    this.declaration = declaration
+  }
+
+  /** @internal */
+  get records(): Records | undefined {
+    return this.declaration?.recordsIn(this.engine)
   }
 
   get(index: number): Infer<Element> | undefined {
@@ -283,7 +299,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** The handle for an element. It follows the element when that moves. */
   at(index: number): HandleOf<Element> {
-    return this.element.behaviour.open(this.engine, this.elementAddress(index), this.records)
+    return this.element.behaviour.open(this.engine, this.elementAddress(index), this.declaration)
   }
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
@@ -340,7 +356,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
     const { behaviour } = this.element
     checkFits(source, behaviour.open(this.engine, this.address))
     const address = declaring(this, () => moveToIndex(source, this, index))
-    return behaviour.open(this.engine, address, this.records)
+    return behaviour.open(this.engine, address, this.declaration)
   }
 
   /** Like `ListHandle.copyHere`, for a container with the schema of the elements. */
@@ -348,12 +364,12 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
     const { behaviour } = this.element
     checkFits(source, behaviour.open(this.engine, this.address))
     const address = declaring(this, () => copyToIndex(source, this, index, options))
-    return behaviour.open(this.engine, address, this.records)
+    return behaviour.open(this.engine, address, this.declaration)
   }
 
   /** @internal */
   withAddress(address: string): Movable {
-    return this.schema.behaviour.open(this.engine, address, this.records) as Movable
+    return this.schema.behaviour.open(this.engine, address, this.declaration) as Movable
   }
 
   toJSON(): Infer<Element>[] {
@@ -370,14 +386,14 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data>> {
   private readonly schema: Schema
   private readonly dataSchema: Schema
-  private readonly records: Records | undefined
+  private readonly declaration: Declaration | undefined
 
   /** @internal */
-  constructor(engine: Engine, address: string, schema: Schema, data: Data, records?: Records) {
+  constructor(engine: Engine, address: string, schema: Schema, data: Data, declaration?: Declaration) {
     super(engine, address)
     this.schema = schema
     this.dataSchema = data
-    this.records = records
+    this.declaration = declaration
   }
 
   /** Creates a node with this data, by default after its siblings, and returns its id. */
@@ -393,7 +409,7 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
 
   /** The handle for the content of a node. */
   data(node: string): HandleOf<Data> {
-    return this.dataSchema.behaviour.open(this.engine, this.dataAddress(node), this.records)
+    return this.dataSchema.behaviour.open(this.engine, this.dataAddress(node), this.declaration)
   }
 
   toJSON(): TreeRow<Infer<Data>>[] {

@@ -58,7 +58,7 @@ export function lazy<Inner extends MapSchema>(getSchema: () => Inner): Inner {
     accepts: (stored) => inner().accepts(stored),
     read: (stored, readPart) => (stored === undefined ? readEmpty() : inner().read(stored, readPart)),
     check,
-    open: (engine, address, records) => inner().open(engine, address, records),
+    open: (engine, address, declaration) => inner().open(engine, address, declaration),
     addRules: (input, pattern, rules) => {
       inner().addRules(input, pattern, rules)
     },

@@ -147,6 +147,11 @@ export function min(): ExtremeSchema {
 
 type CollectionSchema<Entry, Typed> = Schema<Entry[], readonly Entry[], Typed, 'keyed'>
 
+const SET_RULES = new Map<Leaf, 'addWins' | 'removeWins'>([
+  [Leaf.Set, 'addWins'],
+  [Leaf.RemoveWinsSet, 'removeWins'],
+])
+
 function collection<Entry extends Scalar | Date, Typed>(
   leaf: Leaf,
   entry: PlainSchema<Entry>,
@@ -166,6 +171,7 @@ function collection<Entry extends Scalar | Date, Typed>(
     },
     check: (input, name) => checkElements(behaviour, input, name),
     open,
+    setRule: SET_RULES.get(leaf),
     hasNoRule: leaf === Leaf.Log || leaf === Leaf.MultiValue,
     addRules: (input, pattern, rules) => {
       // A shape cannot name a remove-wins set, which continues from the plain list.

@@ -24,6 +24,7 @@ import {
   type ObjectContent,
   type ObjectInit,
 } from './handles.js'
+import { Declaration, recordsOf } from './declaration.js'
 import { DescribedParts } from './parts.js'
 import {
   checkSchema,
@@ -35,7 +36,6 @@ import {
   type InitOf,
   type MapSchema,
   type Parts,
-  type Records,
 } from './schema.js'
 
 /** The properties of an input that are not undefined. */
@@ -86,10 +86,6 @@ function fillEntries(parent: MapHandle, key: string, input: object, fieldAt: (ke
   }
 }
 
-function asksForMoves({ behaviour }: Schema): boolean {
-  return behaviour.isMovable === true || behaviour.parts?.hasMovables === true
-}
-
 function partsLike({ behaviour }: Schema): Parts {
   return new DescribedParts({ areAlike: true, keys: ['*'], at: () => behaviour, fields: [behaviour] })
 }
@@ -121,12 +117,13 @@ export function movable<Inner extends Schema<unknown, unknown, unknown, 'map' | 
  */
 export function declared<Root extends MapSchema>(root: Root): Root {
   const { kind, behaviour } = checkSchema(root, 'root', 'an object or record schema', ['map'])
-  const records = (): Records => (asksForMoves(root) ? 'movables' : 'maps')
+  const own = () => new Declaration(behaviour, recordsOf(behaviour))
   const extended = extend(behaviour, {
     get records() {
-      return records()
+      return recordsOf(behaviour)
     },
-    open: (engine, address, outer) => behaviour.open(engine, address, outer ?? records()),
+    open: (engine, address, outer) =>
+      behaviour.open(engine, address, outer?.declared === undefined ? own() : outer),
   })
   return new Schema(kind, extended) as Root
 }
@@ -203,7 +200,8 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       return content as ObjectContent<Of>
     },
     check: (input, name) => checkEntries(input, name, fieldAt),
-    open: (engine, address, records) => new ObjectHandle<Of>(engine, address, schema, fieldAt, records),
+    open: (engine, address, declaration) =>
+      new ObjectHandle<Of>(engine, address, schema, fieldAt, declaration),
     addRules: (input, pattern, rules) => {
       for (const [key, value] of Object.entries(input))
         fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
@@ -283,8 +281,8 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
       })
     },
     check: (input, name) => checkEntries(input, name, () => entry),
-    open: (engine, address, records) =>
-      new RecordHandle<Entry>(engine, address, schema, () => entry, records),
+    open: (engine, address, declaration) =>
+      new RecordHandle<Entry>(engine, address, schema, () => entry, declaration),
     addRules: (input, pattern, rules) => {
       for (const value of Object.values(input)) behaviour.addRules(value, `${pattern}/*`, rules)
     },
@@ -372,7 +370,8 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
       return elements
     },
     check: (input, name) => checkElements(behaviour, input, name),
-    open: (engine, address, records) => new TypedListHandle(engine, address, schema, element, records),
+    open: (engine, address, declaration) =>
+      new TypedListHandle(engine, address, schema, element, declaration),
     addRules: (input, pattern, rules) => {
       for (const value of input) behaviour.addRules(value, `${pattern}/*`, rules)
     },
@@ -436,7 +435,7 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
         return { depth, data: behaviour.check(row.data, `${rowName}.data`) }
       })
     },
-    open: (engine, address, records) => new TypedTreeHandle(engine, address, schema, data, records),
+    open: (engine, address, declaration) => new TypedTreeHandle(engine, address, schema, data, declaration),
     addRules: (rows, pattern) => {
       if (rows.length > 0) throw noInitialContent(pattern, 'a tree')
     },

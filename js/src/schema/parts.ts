@@ -52,10 +52,16 @@ export function partsOf({ parts }: Field, value: unknown): Parts | undefined {
 export interface Position {
   readonly pointer: string
   readonly pattern: string
+  /** Whether it is in a record that the write adds, which may be one that comes back from the trash. */
+  readonly isInNewRecord?: boolean | undefined
 }
 
 export const TOP: Position = { pointer: '', pattern: '' }
 
-export function below({ pointer, pattern }: Position, parts: Parts, key: string): Position {
-  return { pointer: pointer + segment(key), pattern: pattern + (parts.areAlike ? '/*' : segment(key)) }
+export function below({ pointer, pattern, isInNewRecord }: Position, parts: Parts, key: string): Position {
+  return {
+    pointer: pointer + segment(key),
+    pattern: pattern + (parts.areAlike ? '/*' : segment(key)),
+    isInNewRecord,
+  }
 }

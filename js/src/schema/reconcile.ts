@@ -7,19 +7,24 @@ import { isPlainObject } from '../check.js'
 import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
 import { Expected } from '../generated/bindings.js'
-import type { Rules } from '../handles/deletion.js'
+import { holdsMaps, type Rules } from '../handles/deletion.js'
 import { segment } from '../handles/handle.js'
 import { MapHandle } from '../handles/nested.js'
+import { idOf, scopeOfLists, type IdScope } from '../ids.js'
 import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
-import { declaredRules, idOf, isRecord, needsReconciling, type Field } from './records.js'
+import { declaredRules, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
 import type { Parts, Records, Variants } from './schema.js'
+import { addMembers, startsRemoveWinsSet } from './sets.js'
 import { TrashedRecords } from './trashed.js'
 import { rulesOfValue } from './varying.js'
 
 type Entries = Record<string, unknown>
+
+/** The records of a value that may move, by their schemas and identities. */
+type RecordIndex = Map<Parts | undefined, Map<string, unknown[]>>
 
 /** A declared shape that takes nothing inside the value for a record, not even the rows of a tree. */
 const NO_RECORDS_INSIDE: Rules = [['movable', ''], ['declared'], ['placed']]
@@ -33,7 +38,7 @@ export function reconcile(
   records?: Records,
 ): void {
   const { raw } = engine
-  const trashed = records === undefined ? undefined : new TrashedRecords(engine)
+  const trashed = records === undefined ? undefined : new TrashedRecords(engine, scopeOf(records))
   const plan = new Plan(field, input, raw.get(locator, Expected.Any), records, trashed)
   engine.transact(() => {
     if (records !== undefined && !raw.isDeclared()) raw.declare(locator)
@@ -44,7 +49,10 @@ export function reconcile(
       // A record that has come back from the trash has brought its own container, with the edits of others.
       const isBack = records !== undefined && isNew && parent.has(key)
       if (isBack) continue
-      field.replace(parent, key, input)
+      if (records !== undefined && !field.accepts(parent.get(key)) && holdsMaps(parent.get(key)))
+        parent.delete(key)
+      if (startsRemoveWinsSet(field, parent.get(key), input)) addMembers(parent, key, input)
+      else field.replace(parent, key, input)
       // Rust must count this edit as part of the write, or a drag that removes the original next would not find its copy.
       if (records !== undefined && parent.has(key))
         raw.adopt(new Locator(parent.address + segment(key)), pack(NO_RECORDS_INSIDE))
@@ -58,9 +66,9 @@ export function rulesFor(field: Field, value: unknown, records: Records): Rules 
 }
 
 /** The id of a record, or else its content. */
-function identityOf(field: Field, value: unknown): string {
+function identityOf(field: Field, value: unknown, scope: IdScope): string {
   const content = field.read(value)
-  const id = idOf(value) === undefined ? undefined : idOf(content)
+  const id = idOf(value, scope) === undefined ? undefined : idOf(content, scope)
   return JSON.stringify(id ?? content ?? null, (_, part: unknown) =>
     typeof part === 'bigint' ? String(part) : part,
   )
@@ -68,20 +76,21 @@ function identityOf(field: Field, value: unknown): string {
 
 /** The stored element that each new one continues, if any. */
 function matchElements(element: Field, inputs: unknown[], stored: unknown[]): unknown[] {
+  const scope = scopeOfLists(inputs, stored)
   const indices = new Map<string, number[]>()
   for (let index = stored.length - 1; index >= 0; index--) {
-    const identity = identityOf(element, stored[index])
+    const identity = identityOf(element, stored[index], scope)
     const equals = indices.get(identity) ?? []
     equals.push(index)
     indices.set(identity, equals)
   }
-  const matches = inputs.map((input) => indices.get(identityOf(element, input))?.pop())
+  const matches = inputs.map((input) => indices.get(identityOf(element, input, scope))?.pop())
   const taken = new Set(matches)
 
   // An element without an id that has been edited is recognized by its place after the previous match.
   let next = 0
   return matches.map((match, index) => {
-    const isEdited = !taken.has(next) && idOf(inputs[index]) === undefined
+    const isEdited = !taken.has(next) && idOf(inputs[index], scope) === undefined
     const source = match ?? (isEdited ? next : undefined)
     if (source === undefined) return undefined
     taken.add(source)
@@ -97,9 +106,12 @@ class Plan {
   readonly replacements: { map: string; key: string; field: Field; input: unknown; isNew: boolean }[] = []
   readonly #types = new Map<string, string>()
   readonly #movablePatterns = new Set<string>()
-  /** The stored records that may move, by their schemas and identities. */
-  readonly #records = new Map<Parts | undefined, Map<string, unknown>>()
+  readonly #storedRecords: RecordIndex = new Map()
+  /** Only a write that moves a record needs these. */
+  #writtenRecords: RecordIndex | undefined
   readonly #field: Field
+  readonly #input: unknown
+  readonly #scope: IdScope
   readonly #stored: unknown
   readonly #declared: Records | undefined
   readonly #trashed: TrashedRecords | undefined
@@ -113,9 +125,11 @@ class Plan {
   ) {
     this.#trashed = trashed
     this.#field = field
+    this.#input = input
+    this.#scope = scopeOf(declared)
     this.#declared = declared
     this.#stored = stored
-    this.#findRecords(field, stored, TOP)
+    this.#findRecords(field, stored, TOP, this.#storedRecords)
     this.value = this.#storedForm(field, input, stored, TOP)
   }
 
@@ -129,7 +143,7 @@ class Plan {
     return types.concat(Array.from(this.#movablePatterns, (pattern) => ['movable', pattern]))
   }
 
-  #findRecords(field: Field, stored: unknown, at: Position): void {
+  #findRecords(field: Field, stored: unknown, at: Position, index: RecordIndex): void {
     const parts = partsOf(field, stored)
     if (parts === undefined || !field.accepts(stored)) return
     if (!parts.hasMovables && this.#declared !== 'maps') return
@@ -139,28 +153,45 @@ class Plan {
       const position = below(at, parts, key)
       if (this.#mayMove(part, value, position, Array.isArray(stored))) {
         this.#movablePatterns.add(position.pattern)
-        const records = this.#records.get(part.parts) ?? new Map<string, unknown>()
-        records.set(identityOf(part, value), value)
-        this.#records.set(part.parts, records)
+        const records = index.get(part.parts) ?? new Map<string, unknown[]>()
+        const identity = identityOf(part, value, this.#scope)
+        const namesakes = records.get(identity) ?? []
+        namesakes.push(value)
+        records.set(identity, namesakes)
+        index.set(part.parts, records)
       }
-      this.#findRecords(part, value, position)
+      this.#findRecords(part, value, position, index)
     }
   }
 
   /** Unless the schema names its records, a map under a key is one only if that key is its id. */
   #mayMove(field: Field, value: unknown, at: Position, isElement: boolean): boolean {
     if (at.pattern === '' || !isRecord(field, value, this.#declared)) return false
-    return this.#declared !== 'maps' || isElement || at.pointer.endsWith(segment(String(idOf(value))))
+    return (
+      this.#declared !== 'maps' || isElement || at.pointer.endsWith(segment(String(idOf(value, this.#scope))))
+    )
   }
 
   /** The stored record that a movable one continues, given the one that has been in its place. */
   #originOf(field: Field, input: unknown, inPlace: unknown): unknown {
-    const identity = identityOf(field, input)
-    if (inPlace !== undefined && identityOf(field, inPlace) === identity) return inPlace
+    const scope = this.#scope
+    const identity = identityOf(field, input, scope)
+    if (inPlace !== undefined && identityOf(field, inPlace, scope) === identity) return inPlace
     // A record with another id goes to the trash, and takes its unknown keys with it.
-    const isReplaced =
-      this.#declared !== undefined && idOf(input) !== undefined && idOf(inPlace) !== undefined
-    return this.#records.get(field.parts)?.get(identity) ?? (isReplaced ? undefined : inPlace)
+    const hasId = idOf(input, scope) !== undefined
+    const isReplaced = this.#declared !== undefined && hasId && idOf(inPlace, scope) !== undefined
+    const namesakes = this.#storedRecords.get(field.parts)?.get(identity) ?? []
+    // An id that repeats names no record. Records without ids are equal in all that the app sees, so any of them will do.
+    const isNamed = !hasId || (namesakes.length === 1 && this.#countWritten(field, identity) === 1)
+    return (isNamed ? namesakes.at(-1) : undefined) ?? (isReplaced ? undefined : inPlace)
+  }
+
+  #countWritten(field: Field, identity: string): number {
+    if (this.#writtenRecords === undefined) {
+      this.#writtenRecords = new Map()
+      this.#findRecords(this.#field, this.#input, TOP, this.#writtenRecords)
+    }
+    return this.#writtenRecords.get(field.parts)?.get(identity)?.length ?? 0
   }
 
   #storedForm(field: Field, input: unknown, inPlace: unknown, at: Position, isElement = false): unknown {
@@ -178,12 +209,14 @@ class Plan {
       return takesAnyType || field.accepts(stored) ? stored : input
     }
     if (!Array.isArray(input)) {
-      const deleted = mayMove && stored === undefined ? this.#trashed?.find(idOf(input)) : undefined
+      const isNewRecord = mayMove && stored === undefined
+      const deleted = isNewRecord ? this.#trashed?.find(input) : undefined
+      const inside = isNewRecord ? { ...at, isInNewRecord: true } : at
       const written = withoutUnwritten(field, input, deleted)
       const variants = field.parts?.variants
       if (variants !== undefined && variants.of(stored) !== parts)
-        return this.#otherVariant(variants, parts, written as Entries, stored, at)
-      return this.#entries(parts, written as object, isPlainObject(stored) ? stored : undefined, at)
+        return this.#otherVariant(variants, parts, written as Entries, stored, inside)
+      return this.#entries(parts, written as object, isPlainObject(stored) ? stored : undefined, inside)
     }
     const element = parts.at('0')
     if (element === undefined) return input
@@ -196,8 +229,8 @@ class Plan {
   /** Another variant replaces the value. But in a declared document, Rust lets a record with an id stay the same record. */
   #otherVariant(variants: Variants, parts: Parts, input: Entries, stored: unknown, at: Position): object {
     const records = this.#declared
-    const id = idOf(input)
-    const isSameRecord = records !== undefined && id !== undefined && isEqual(id, idOf(stored))
+    const id = idOf(input, this.#scope)
+    const isSameRecord = records !== undefined && id !== undefined && isEqual(id, idOf(stored, this.#scope))
     if (!isSameRecord) return this.#entries(parts, input, undefined, at)
 
     const oldParts = variants.of(stored)
@@ -237,7 +270,17 @@ class Plan {
       // Writing a default that the app has only read could override a concurrent write.
       const isUnwritten = stored !== undefined && !parts.areAlike && before === undefined
       if (isUnwritten && readsAs(field, undefined, value)) continue
-      if (field.hasNoRule !== true) {
+      // Nor does the app mean to overwrite a value of another type, which it has read as empty.
+      const isForeign = this.#declared !== undefined && before !== undefined && !field.accepts(before)
+      if (isForeign && !parts.areAlike && readsAs(field, before, value)) continue
+      if (isForeign && holdsMaps(before)) {
+        // The rules of this schema cannot find those records, so they go to the trash in a step of their own.
+        this.replacements.push({ map: at.pointer, key, field, input: value, isNew: false })
+        continue
+      }
+      const startsSet =
+        this.#declared !== undefined && !at.isInNewRecord && startsRemoveWinsSet(field, before, value)
+      if (field.hasNoRule !== true && !startsSet) {
         setEntry(entries, key, this.#storedForm(field, value, before, below(at, parts, key)))
         continue
       }

@@ -1,26 +1,21 @@
 // Which parts of a schema are records, and the rules that tell Rust so.
 
-import { isPlainObject } from '../check.js'
-import { idFields } from '../generated/bindings.js'
 import type { Rules } from '../handles/deletion.js'
 import { segment } from '../handles/handle.js'
+import { idOf, type IdScope } from '../ids.js'
 import { partsOf } from './parts.js'
 import type { Behaviour, Records } from './schema.js'
 import { selectedIn } from './varying.js'
 
 export type Field = Behaviour<unknown, unknown, unknown>
 
-/** The fields by which Rust recognizes a record, best first. They are read once the module is loaded. */
-let knownIdFields: string[] | undefined
-
-export function idOf(value: unknown): unknown {
-  if (!isPlainObject(value)) return undefined
-  knownIdFields ??= idFields()
-  return knownIdFields.map((field) => value[field]).find((id) => id !== undefined)
+/** Like Rust, a schema that names its movable records also recognizes them by the field `key`. */
+export function scopeOf(records: Records | undefined): IdScope {
+  return records === 'maps' ? 'document' : 'collection'
 }
 
 export function isRecord(field: Field, value: unknown, records: Records | undefined): boolean {
-  return records === 'maps' ? idOf(value) !== undefined : field.isMovable === true
+  return records === 'maps' ? idOf(value, 'document') !== undefined : field.isMovable === true
 }
 
 /**
@@ -57,6 +52,11 @@ export function needsReconciling(field: Field, records: Records): boolean {
     const hasRecords = records === 'maps' ? parts?.at('*')?.accepts({}) : parts?.hasMovables
     return hasRecords === true || intent !== undefined
   })
+}
+
+/** Whether a field is a set or has one inside, whose concurrent members a replacement would lose. */
+export function hasSets(field: Field): boolean {
+  return Array.from(fieldsIn(field)).some(([{ setRule }]) => setRule !== undefined)
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Engine } from '../engine.js'
 import type { MapHandle } from '../handles/nested.js'
 import type { Packer, TypedReader } from '../packed.js'
 import type { EntryReader, ReadPart } from '../snapshot/snapshot.js'
+import { Declaration } from './declaration.js'
 import type { ValueHandle } from './handles.js'
 
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
@@ -49,9 +50,11 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   /** Whether no rule of a shape can create this container. */
   readonly hasNoRule?: boolean
   readonly isMovable?: boolean | undefined
+  /** Which of a concurrent addition and deletion wins, if this is a set. */
+  readonly setRule?: 'addWins' | 'removeWins' | undefined
   /** What the app has asked for by name, because a declared document does not guess it. */
   readonly intent?: 'template' | 'resettable' | undefined
-  /** Only the outermost field of a declared schema has this. Handles pass it on to those below them. */
+  /** Only the outermost field of a declared schema has this. */
   readonly records?: Records | undefined
   readonly parts?: Parts | undefined
   /** The fields, if this is an object. */
@@ -66,7 +69,7 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   readonly entry?: EntryReader
   /** Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call writes nothing. */
   check(input: unknown, name: string): Init
-  open(engine: Engine, address: string, records?: Records): Typed
+  open(engine: Engine, address: string, declaration?: Declaration): Typed
   /** Adds the rules, by their patterns, with which initial content gets this type. Throws if initial content cannot have it. */
   addRules(input: Init, pattern: string, rules: Map<string, string>): void
   /**
@@ -110,7 +113,7 @@ export class Schema<Content = unknown, Init = unknown, Typed = unknown, Is exten
     if (address.split('/').length - 1 + this.behaviour.depth > MAX_DEPTH) {
       throw new RangeError(`a document nests at most ${String(MAX_DEPTH)} levels`)
     }
-    return this.behaviour.open(engine, address)
+    return this.behaviour.open(engine, address, new Declaration(this.behaviour))
   }
 }
 

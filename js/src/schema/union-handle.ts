@@ -7,8 +7,9 @@ import { Handle } from '../handles/handle.js'
 import { MapHandle } from '../handles/nested.js'
 import type { Source } from '../snapshot/snapshot.js'
 import type { Value } from '../types.js'
+import type { Declaration } from './declaration.js'
 import type { Field } from './records.js'
-import type { HandleOf, Infer, InitOf, MapSchema, Records } from './schema.js'
+import type { HandleOf, Infer, InitOf, MapSchema } from './schema.js'
 
 export type VariantSchemas = Readonly<Record<string, MapSchema>>
 
@@ -40,13 +41,13 @@ export class UnionHandle<Tag extends string, Of extends VariantSchemas> extends 
 > {
   readonly kind = 'map'
   private readonly union: UnionType
-  private readonly records: Records | undefined
+  private readonly declaration: Declaration | undefined
 
   /** @internal */
-  constructor(engine: Engine, address: string, union: UnionType, records?: Records) {
+  constructor(engine: Engine, address: string, union: UnionType, declaration?: Declaration) {
     super(engine, address)
     this.union = union
-    this.records = records
+    this.declaration = declaration
   }
 
   /** The name of the variant; null if there is none, or if the schema does not know it. */
@@ -60,7 +61,7 @@ export class UnionHandle<Tag extends string, Of extends VariantSchemas> extends 
     const variant = this.union.variants.get(checkString(name, 'name'))
     if (variant === undefined) throw new TypeError(`the schema has no variant ${JSON.stringify(name)}`)
     if (this.variant !== name) return undefined
-    return variant.open(this.engine, this.address, this.records)
+    return variant.open(this.engine, this.address, this.declaration)
   }
 
   toJSON(): UnionContent<Tag, Of> {
@@ -74,7 +75,7 @@ export class UnionHandle<Tag extends string, Of extends VariantSchemas> extends 
 
   /** @internal */
   withAddress(address: string): UnionHandle<Tag, Of> {
-    return new UnionHandle(this.engine, address, this.union, this.records)
+    return new UnionHandle(this.engine, address, this.union, this.declaration)
   }
 
   /** The same map without a schema, which also has the variants that the schema does not know. */

@@ -76,8 +76,8 @@ export function union<Tag extends string, Of extends VariantSchemas>(
       )
     },
     check,
-    open: (engine, address, records) =>
-      new UnionHandle(engine, address, { tag, field, variants: untagged }, records),
+    open: (engine, address, declaration) =>
+      new UnionHandle(engine, address, { tag, field, variants: untagged }, declaration),
     addRules: (input, pattern, rules) => variantOf(input)?.addRules(input, pattern, rules),
     pack: (input, out, name) => {
       const checked = name === undefined ? input : check(input, name)
