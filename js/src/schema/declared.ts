@@ -26,7 +26,7 @@ export function putDeclared(
   const locator = below(map, key)
   // Another release may have stored records where this schema has another type, so its rules cannot find them.
   let stored = map.get(key)
-  if (!field.accepts(stored) && holdsMaps(stored)) {
+  if ((!field.accepts(stored) || field.setRule !== undefined) && holdsMaps(stored)) {
     map.delete(key)
     stored = undefined
   }

@@ -3,13 +3,14 @@
 use crdt::doc::{Scalar, Value};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Resolved, Target, bind_to_record, pointer_of};
+use crate::address::{Place, Resolved, Slot, Target, bind_to_record, pointer_of};
 use crate::anchor;
 use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, check_position, no_element, type_error};
 use crate::handle::Handle;
 use crate::pack::to_js;
+use crate::trash::trash_entry;
 use crate::unpack::Unpacker;
 use crate::values::unpack_shape;
 
@@ -83,8 +84,12 @@ impl RawDoc {
     /// Keeps the container at an address while it is empty.
     pub fn create(&mut self, handle: &Handle, kind: Nested) -> Result<()> {
         let at = &self.resolve(handle);
+        let hides_maps = self.would_hide_maps(&Place::for_edit(&self.read(), at, Target::Shown)?, kind);
         self.edit(at, Target::Shown, &mut |slot| {
             let (map, key) = slot.key()?;
+            if hides_maps {
+                trash_entry(Slot::Key(map, key))?;
+            }
             match kind {
                 Nested::Map => _ = map.create_map(key),
                 Nested::List => _ = map.create_list(key),

@@ -8,8 +8,10 @@ use crdt::internal::{NodeNumber, ShownNode};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Place, Resolved, Slot, Target, check_depth};
+use crate::collections::Nested;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position};
+use crate::trash::trash_entry;
 use crate::unpack::malformed;
 
 #[wasm_bindgen]
@@ -119,8 +121,17 @@ impl RawDoc {
     ) -> Result<()> {
         let place = Place::for_edit(&self.read(), at, target)?;
         check_depth(place.depth() + height)?;
+        let kind = match target {
+            Target::Map => Nested::Map,
+            Target::List => Nested::List,
+            _ => Nested::Text,
+        };
+        let hides_maps = self.would_hide_maps(&place, kind);
         let mut node = NodeNumber::NONE;
         self.transact(&mut |tx| {
+            if hides_maps {
+                place.edit(tx, &mut trash_entry)?;
+            }
             place.edit(tx, &mut |slot| {
                 node = edit(slot)?;
                 Ok(())

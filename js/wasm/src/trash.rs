@@ -1,16 +1,17 @@
 //! The trash of a declared document, and the edits that move records into it and out of it.
 
-use crdt::doc::{ContainerId, MoveError, Trashed};
+use crdt::doc::{ContainerId, MoveError, Shape, Trashed, Value};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Place, Target};
+use crate::address::{Place, Slot, Target};
 use crate::anchor;
+use crate::collections::Nested;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position};
 use crate::handle::Handle;
 use crate::moves::refused;
 use crate::pack::Packer;
-use crate::values::unpack_shape;
+use crate::values::{unpack_shape, value_error};
 
 fn parse_id(id: &str) -> Result<ContainerId> {
     anchor::parse_id(id).ok_or_else(|| refused(MoveError::NotFound))
@@ -26,6 +27,39 @@ fn pack_trashed(record: Trashed, out: &mut Packer) {
         ("deletedAt", &(record.deleted_at_ms as f64)),
         ("deletedBy", &record.deleted_by),
     ]);
+}
+
+/// Whether deleting a value with a declared shape puts something into the trash.
+fn holds_maps(value: &Value) -> bool {
+    match value {
+        Value::Scalar(_) => false,
+        Value::List(elements) => elements.iter().any(holds_maps),
+        Value::Map(entries) => !entries.is_empty(),
+    }
+}
+
+/// Deletes the value under a key, and sends its maps to the trash.
+pub(crate) fn trash_entry(slot: Slot<'_, '_>) -> Result<()> {
+    let (map, key) = slot.key()?;
+    let pointer = format!("/{}", key.replace('~', "~0").replace('/', "~1"));
+    map.delete_value_with(&pointer, &Shape::new().declared()).map_err(value_error)
+}
+
+impl RawDoc {
+    /// Whether a container of this kind would hide a value of another kind, which has to go to the trash first.
+    pub(crate) fn would_hide_maps(&self, place: &Place, kind: Nested) -> bool {
+        let doc = self.read();
+        if !doc.is_declared() || !place.is_under_key() {
+            return false;
+        }
+        let found = doc.at_pointer(place.pointer());
+        let is_other_kind = match kind {
+            Nested::Map => found.list_len().is_some(),
+            Nested::List => found.is_map(),
+            Nested::Text => found.is_map() || found.list_len().is_some(),
+        };
+        is_other_kind && found.value().is_some_and(|value| holds_maps(&value))
+    }
 }
 
 #[wasm_bindgen]

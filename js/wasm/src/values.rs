@@ -7,6 +7,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::address::{Place, Resolved, Slot, Target, other_type, unescape};
 use crate::changes::pack_conflicts;
+use crate::collections::Nested;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, range_error, type_error};
 use crate::handle::Handle;
@@ -147,8 +148,12 @@ impl RawDoc {
             };
             RawDoc::of(Doc::new(ReplicaId::MIN)).edit(&Resolved::ROOT, Target::Map, trial)?;
         }
+        let hides_maps = is_taken && self.would_hide_maps(&place, Nested::List);
         let (map, list) = place.in_enclosing_map();
         self.write(&map, &|map| {
+            if hides_maps {
+                map.delete_value_with(&list, &Shape::new().declared())?;
+            }
             if is_taken {
                 map.create_list(&unescape(&list[1..]));
             }
