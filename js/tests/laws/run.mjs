@@ -46,7 +46,7 @@ class User {
   }
 
   sightOf(doc) {
-    const losers = doc.conflicts().flatMap(({ losers }) => losers)
+    const losers = this.isAlone ? [] : doc.conflicts().flatMap(({ losers }) => losers)
     // A map or list is reported as a string of JSON.
     const conflicts = losers.map(({ value }) => (/^[[{]/.test(value) ? JSON.parse(value) : value))
     return { value: this.app.read(doc), trash: doc.trash.list().map(({ value }) => value), conflicts }
