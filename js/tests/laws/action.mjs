@@ -1,6 +1,7 @@
 // Says what each edit does to plain JSON, which is the oracle of the first law. Nothing here knows a document.
 //
 // An action has an `edit` at a `path`, and the `way` in which the app makes it. Some edits take a `value`, or the path `from`.
+import { FIELDS } from './schema.mjs'
 
 export const isContainer = value => typeof value === 'object' && value !== null
 
@@ -26,8 +27,18 @@ export function parts(value) {
 export function allowEmptyEntries(value) {
   if (!isContainer(value)) return value
   if (Array.isArray(value)) return value.map(allowEmptyEntries)
-  const entries = Object.entries(value).filter(([, entry]) => entry.length !== 0)
+  const entries = Object.entries(value).filter(([, entry]) => entry?.length !== 0)
   return Object.fromEntries(entries.map(([key, entry]) => [key, allowEmptyEntries(entry)]))
+}
+
+/** A record that comes back from the trash keeps the fields that the written value lacks. This takes them out of `shown`. */
+export function allowKeptFields(shown, wanted, trashedIds, isReturning = false) {
+  if (!isContainer(shown) || !isContainer(wanted)) return shown
+  const isInReturning = isReturning || trashedIds.has(wanted.id)
+  const allow = (part, key) => allowKeptFields(part, wanted[key], trashedIds, isInReturning)
+  if (Array.isArray(shown)) return shown.map(allow)
+  const entries = Object.entries(shown).filter(([key]) => key in wanted || !isInReturning || !FIELDS.includes(key))
+  return Object.fromEntries(entries.map(([key, entry]) => [key, allow(entry, key)]))
 }
 
 /** Each edit changes `root`, and returns whether it fits. It corrects `path` to the place that it has written. */

@@ -118,7 +118,7 @@ export class Ledger {
 
 /** Checks that each record which an edit has removed is in the trash, or has been written again. */
 export function checkTrash(sight, before, wanted) {
-  const rewritten = new Set(holders(wanted).map(([, { id }]) => id))
+  const rewritten = idsIn(wanted)
   const kept = tokens([sight.trash, wanted])
   for (const [path, record] of holders(before)) {
     if (rewritten.has(record.id) || !isRecord(path, record.id)) continue
@@ -131,6 +131,8 @@ export const isRecord = (path, id) => path.at(-1) === id || /^\d+$/.test(path.at
 
 /** The objects that have an id, each after its path. */
 export const holders = value => parts(value).filter(([, part]) => typeof part?.id === 'string')
+
+export const idsIn = value => new Set(holders(value).map(([, { id }]) => id))
 
 /** How many records in a value have the id and the fields of one. */
 export function countNamesakes(value, record) {

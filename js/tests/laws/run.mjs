@@ -2,9 +2,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Doc, UndoManager } from '@sync-daemon/crdt'
 import { idOf } from '../doc/random.mjs'
-import { allowEmptyEntries, apply, parts, valueAt } from './action.mjs'
+import { allowEmptyEntries, allowKeptFields, apply, parts, valueAt } from './action.mjs'
 import { App, FORMS } from './calls.mjs'
-import { checkTrash, countNamesakes, demand, holders, isBit, isRecord, Knowledge, Ledger, route, show, tokens, without } from './ledger.mjs'
+import { checkTrash, countNamesakes, demand, holders, idsIn, isBit, isRecord, Knowledge, Ledger, route, show, tokens, without } from './ledger.mjs'
 import { isUnion, present, typeAt } from './schema.mjs'
 
 const PLAIN_DATA = 'a document is plain data'
@@ -52,9 +52,9 @@ class User {
     return { value: this.app.read(doc), trash: doc.trash.list().map(({ value }) => value), conflicts }
   }
 
-  expect(wanted, step) {
+  expect(wanted, step, trashedIds = new Set()) {
     if (!this.isAlone) return
-    const shown = this.sight().value
+    const shown = allowKeptFields(this.sight().value, wanted, trashedIds)
     demand(isDeepStrictEqual(allowEmptyEntries(shown), allowEmptyEntries(wanted)), PLAIN_DATA, () => `${step} gives ${show(shown)} instead of ${show(wanted)}`)
   }
 
@@ -160,11 +160,11 @@ export class Run {
     this.#note(user, action, before, result)
 
     this.#app.make(user.doc, action, before.value, result)
-    user.expect(result.after, 'the edit')
+    user.expect(result.after, 'the edit', idsIn(before.trash))
     const sight = user.sight()
     this.#ledger.noteRemovals(user.knowledge, before, sight)
     const written = valueAt(result.after, result.written)
-    const knownIds = new Set(holders([before.value, before.trash]).map(([, { id }]) => id))
+    const knownIds = idsIn([before.value, before.trash])
     if (holders(written).some(([, { id }]) => knownIds.has(id))) this.#ledger.allowLateEdits(user.knowledge, written, sight.value)
     if (this.#script.mode.isDeclared) checkTrash(sight, before.value, result.after)
   }
