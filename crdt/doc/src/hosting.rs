@@ -53,6 +53,21 @@ impl Doc {
     }
 }
 
+#[cfg(feature = "serde")]
+impl crate::MapMut<'_> {
+    /// Like [`replace_with_map`](Self::replace_with_map), for an object with fixed fields. In a declared document, undoing
+    /// its creation deletes it as a whole, as for a struct, so that a concurrent edit cannot leave a part of it.
+    #[doc(hidden)]
+    pub fn replace_with_struct(&mut self, key: &str) -> crate::MapMut<'_> {
+        if !self.0.state().is_declared() || self.0.view().shown(&key.into()).is_some() {
+            return self.replace_with_map(key);
+        }
+        self.begin_replacement(key);
+        self.0.delete_key_on_undo(key);
+        self.create_map(key)
+    }
+}
+
 /// How many bytes the compressed parts of a delta count for in memory.
 pub fn compressed_weight(delta: &Delta) -> usize {
     if is_stored(delta) {

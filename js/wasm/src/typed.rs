@@ -112,7 +112,9 @@ impl<'a> Typed<'a> {
             return leaf.write(map, key, Scalar::Bool(!writes.is_empty()));
         }
         if let Typed::Map(inner) = self {
-            return inner.fill(&mut map.replace_with_map(key));
+            let mut empty =
+                if inner.is_record { map.replace_with_map(key) } else { map.replace_with_struct(key) };
+            return inner.fill(&mut empty);
         }
         map.begin_replacement(key);
         map.create_list(key);

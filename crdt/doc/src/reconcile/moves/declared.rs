@@ -88,6 +88,8 @@ pub(crate) fn adopt(
     shape: &Shape,
 ) -> Result<(), ValueError> {
     let mut new = Node::of_value(value);
+    // A record that comes back is reconciled to this value, which must therefore say where its texts and sets are.
+    shape.clone().lenient().apply_at(&mut new, &Vec::new)?;
     let mut write = Write::begin(map, keys, &mut new, shape);
     map.declare();
     let created = write.records.created(map.0.state(), None, &new);
