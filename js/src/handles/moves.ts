@@ -54,7 +54,6 @@ function move(
 ): string {
   const { engine, locator, kind } = checkMovable(source)
   if (engine !== parent.engine) throw new RangeError('a value can move only within its document')
-  const address = write(locator, KINDS[kind])
-  engine.updated('local')
-  return address
+  // A plain string first becomes a text, which must be part of the same undo step.
+  return engine.transact(() => write(locator, KINDS[kind]))
 }

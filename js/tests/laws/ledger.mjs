@@ -1,13 +1,13 @@
 // The oracle for what may vanish and what may be shown. It sees only JSON.
 //
 // Every written value is a token that is written once: a character of a string, or a bit of a counter. Its place is a route, such as
-// `/rooms/#attic/title`, which names list elements by their ids. A sight is the `value`, the `trash` and the `conflicts` that an app gets
-// from a document. The documented rules that the oracle knows are the methods that start with `allow`.
+// `/rooms/#attic/title`, which names list elements by their ids. A sight is what an app gets from a document: its `value`, its `trash`,
+// its `conflicts`, and the fields that are `unknown` to its schema. The documented rules that the oracle knows are the functions that start with `allow`.
 import { parts, startsWith, valueAt } from './action.mjs'
 import { FIELDS, FIRST_CHARACTER, VARIANTS } from './schema.mjs'
 
-/** A route that is longer than this is no place of any schema. */
-const MAX_ROUTE = 200
+/** No schema is deeper than this. */
+const MAX_DEPTH = 12
 
 export class Violation extends Error {
   constructor(law, detail) {
@@ -109,7 +109,7 @@ export class Ledger {
       if (this.#places.get(token).has(place)) return true
       for (const [from, destinations] of this.#moves) {
         if (!`${place}/`.startsWith(`${from}/`)) continue
-        addAll(reached, [...destinations].map(to => to + place.slice(from.length)).filter(next => next.length < MAX_ROUTE))
+        addAll(reached, [...destinations].map(to => to + place.slice(from.length)).filter(next => next.split('/').length <= MAX_DEPTH + 1))
       }
     }
     return false

@@ -5,7 +5,7 @@ import { idOf } from '../doc/random.mjs'
 import { allowEmptyEntries, allowKeptFields, apply, parts, valueAt } from './action.mjs'
 import { App, FORMS } from './calls.mjs'
 import { checkTrash, countNamesakes, demand, holders, idsIn, isBit, isRecord, Knowledge, Ledger, route, show, tokens, without } from './ledger.mjs'
-import { isUnion, present, typeAt } from './schema.mjs'
+import { isUnion, present, typeAt, VARIANTS } from './schema.mjs'
 
 const PLAIN_DATA = 'a document is plain data'
 
@@ -49,7 +49,8 @@ class User {
     const losers = this.isAlone ? [] : doc.conflicts().flatMap(({ losers }) => losers)
     // A map or list is reported as a string of JSON.
     const conflicts = losers.map(({ value }) => (/^[[{]/.test(value) ? JSON.parse(value) : value))
-    return { value: this.app.read(doc), trash: doc.trash.list().map(({ value }) => value), conflicts }
+    const unknown = allowUnknownFields(this.script.schema, doc.toJSON())
+    return { value: this.app.read(doc), trash: doc.trash.list().map(({ value }) => value), conflicts, unknown }
   }
 
   expect(wanted, step, trashedIds = new Set()) {
@@ -173,7 +174,7 @@ export class Run {
   #fits(user, { edit, path, from }, before) {
     const type = typeAt(this.#script.schema, path)
     const source = edit === 'paste' ? user.clipboard?.path : from
-    const isInOtherVariant = ['x', 'y', 'z'].includes(path.at(-1)) && valueAt(before, path.slice(0, -1))?.kind !== path.at(-1)
+    const isInOtherVariant = VARIANTS.includes(path.at(-1)) && valueAt(before, path.slice(0, -1))?.kind !== path.at(-1)
     return type !== undefined && !isInOtherVariant && (source === undefined || typeAt(this.#script.schema, source) === type)
   }
 
@@ -226,10 +227,24 @@ export class Run {
     if (!this.#script.mode.isDeclared) return
     for (const [path, part] of parts(sight.value)) {
       const type = typeAt(this.#script.schema, path)
-      demand(type === undefined || isWritten(type, part), 'nothing is invented', () => `nobody wrote ${show(part)} at /${path.join('/')} in ${show(sight)}`)
+      demand(type === undefined || allowPartialObject(this.#script.schema, path) || isWritten(type, part), 'nothing is invented', () => `nobody wrote ${show(part)} at /${path.join('/')} in ${show(sight)}`)
     }
     this.#ledger.check(user.knowledge, sight)
   }
+}
+
+/** An object under a key needs no creation, so a late edit of one without an id can start it again. Its other fields read as defaults. */
+function allowPartialObject(schema, path) {
+  const object = typeAt(schema, path).kind === 'plain' ? path.slice(0, -1) : path
+  const type = present(typeAt(schema, object))
+  return type.kind === 'object' && !type.hasId && typeAt(schema, object.slice(0, -1)).kind !== 'list'
+}
+
+/** A record that comes back from the trash as one of a similar type keeps the fields that this type lacks. */
+function allowUnknownFields(schema, stored) {
+  const isObject = type => type !== undefined && present(type).kind === 'object'
+  const isUnknown = path => path.length > 0 && isObject(typeAt(schema, path.slice(0, -1))) && typeAt(schema, path) === undefined
+  return parts(stored).filter(([path]) => isUnknown(path) && !['id', 'kind'].includes(path.at(-1))).map(([, part]) => part)
 }
 
 /** A schema reads whatever is missing as empty, but the app gives each plain value, id and tag some content. */

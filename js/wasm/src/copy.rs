@@ -1,10 +1,11 @@
 //! [`RawExcerpt`]: a container on its way to another place or document.
 
-use crdt::doc::{Excerpt, Scalar};
+use crdt::doc::{Excerpt, Scalar, Shape};
 use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Place, Resolved, Target, unescape};
+use crate::collections::Nested;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, error};
 use crate::handle::Handle;
@@ -58,9 +59,13 @@ impl RawExcerpt {
             // A copy that is too deep must not leave a new list behind.
             try_out(&self.excerpt, place.depth())?;
         }
+        let hides_maps = needs_list && doc.would_hide_maps(&place, Nested::List);
         let (map, outer) = place.in_enclosing_map();
         let path = index.map_or_else(|| outer.clone(), |index| format!("{outer}/{index}"));
         doc.write(&map, &|map| {
+            if hides_maps {
+                map.delete_value_with(&outer, &Shape::new().declared())?;
+            }
             if needs_list {
                 map.create_list(&unescape(&outer[1..]));
             }

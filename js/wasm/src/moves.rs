@@ -1,5 +1,6 @@
 //! Moves maps, lists and texts to other lists and keys, and finds them again.
 
+use crdt::Doc;
 use crdt::doc::{ContainerId, MoveError};
 use wasm_bindgen::prelude::*;
 
@@ -10,6 +11,7 @@ use crate::convert::scalar_from_js;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, error, range_error, type_error};
 use crate::handle::Handle;
+use crate::text::plain_string;
 
 pub(crate) fn refused(cause: MoveError) -> JsValue {
     match cause {
@@ -34,6 +36,16 @@ impl RawDoc {
             Nested::Text => !found.is_map() && found.list_len().is_none(),
         };
         if fits { Ok(id) } else { Err(other_type(&pointer)) }
+    }
+
+    /// A text of the initial content is a plain string until its first edit, and only a container can move.
+    fn convert_plain_string(&mut self, handle: &Handle, kind: Nested) -> Result<()> {
+        let at = &self.resolve(handle);
+        let is_plain = |doc: &Doc, pointer: &str| plain_string(doc, pointer).map(drop);
+        if matches!(kind, Nested::Text) && self.inspect(at, is_plain)?.is_some() {
+            self.edit(at, Target::Shown, &mut |slot| slot.text().map(drop))?;
+        }
+        Ok(())
     }
 
     /// The container that goes to the trash if another moves to its key. One around the source is only unwrapped.
@@ -74,6 +86,7 @@ impl RawDoc {
     #[wasm_bindgen(js_name = moveToKey)]
     pub fn move_to_key(&mut self, source: &Handle, kind: Nested, map: &Handle, key: &str) -> Result<String> {
         let map = &self.resolve(map);
+        self.convert_plain_string(source, kind)?;
         let id = self.movable(source, kind)?;
         let displaced = self.displaced(&id, map, key);
         self.edit(map, Target::Map, &mut |slot| {
@@ -102,6 +115,7 @@ impl RawDoc {
     ) -> Result<String> {
         let list = &self.resolve(list);
         check_position(index, self.length_of_list(list)?)?;
+        self.convert_plain_string(source, kind)?;
         let id = self.movable(source, kind)?;
         self.edit(list, Target::List, &mut |slot| slot.list()?.move_here(index, &id).map_err(refused))?;
         self.address_of(&id)

@@ -18,7 +18,7 @@ use crate::unpack::Unpacker;
 const SCRATCH_AUTHOR: ReplicaId = ReplicaId::from_u128(u128::MAX);
 const ONLY_TEXT: &str = "/text";
 
-fn plain_string<'a>(doc: &'a Doc, pointer: &str) -> Option<&'a str> {
+pub(crate) fn plain_string<'a>(doc: &'a Doc, pointer: &str) -> Option<&'a str> {
     if doc.text(pointer).is_some_and(|text| !text.is_empty()) {
         None
     } else {
