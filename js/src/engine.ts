@@ -20,6 +20,8 @@ export class Engine {
   /** The changes that `raw` does not report by itself. */
   #resets: Change[] = []
   #revision = 0
+  /** Undefined after an update that may have changed it. */
+  #isDeclared: boolean | undefined
   #isClosed = false
   /** The saved document, while WebAssembly does not hold it. */
   #unloaded: Uint8Array | undefined
@@ -28,6 +30,7 @@ export class Engine {
 
   constructor(raw: RawDoc) {
     this.#raw = raw
+    this.#isDeclared = raw.isDeclared()
   }
 
   /** The document. One that has been unloaded is loaded again. */
@@ -51,6 +54,11 @@ export class Engine {
   /** It grows whenever the content may have changed. */
   get revision(): number {
     return this.#revision
+  }
+
+  /** Whether the document is declared as of the last `updated`. Typed handles ask often, and this saves calls of the module. */
+  get isDeclared(): boolean {
+    return (this.#isDeclared ??= this.raw.isDeclared())
   }
 
   get isInTransaction(): boolean {
@@ -104,8 +112,9 @@ export class Engine {
     }
   }
 
-  /** Must follow each call that may have changed `raw`. */
-  updated(source: 'local' | 'remote'): void {
+  /** Must follow each call that may have changed `raw`. A call that takes no shape cannot declare the document. */
+  updated(source: 'local' | 'remote', mayHaveDeclared = true): void {
+    if (mayHaveDeclared) this.#isDeclared = undefined
     this.#revision++
     if (this.#isInTransaction) return
     if (this.#isObserved) this.#queueChanges()

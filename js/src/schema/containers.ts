@@ -49,7 +49,7 @@ export function packTyped(
 /** Writes a packed container that has content in place of the value under a key. */
 export function putPacked(map: MapHandle, key: string, bytes: Uint8Array): void {
   map.engine.raw.putTyped(map.locator, key, bytes)
-  map.engine.updated('local')
+  map.engine.updated('local', false)
 }
 
 export function packLayout(behaviour: Behaviour<unknown, unknown, unknown>, out: Packer): void {

@@ -20,8 +20,13 @@ export class Declaration {
     this.declared = declared
   }
 
+  /** Vue puts no proxy around an object that has a tag. */
+  get [Symbol.toStringTag](): string {
+    return 'Declaration'
+  }
+
   /** Undefined unless the schema or the document is declared. Each edit asks again, because a sync may declare the document. */
   recordsIn(engine: Engine): Records | undefined {
-    return this.declared ?? (engine.raw.isDeclared() ? recordsOf(this.outermost) : undefined)
+    return this.declared ?? (engine.isDeclared ? recordsOf(this.outermost) : undefined)
   }
 }

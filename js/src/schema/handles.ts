@@ -323,7 +323,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
       insertTyped(this, this.element, index, bytes)
       // A listener may move the element.
       const handle = this.at(index)
-      this.engine.updated('local')
+      this.engine.updated('local', false)
       return handle
     })
   }
@@ -334,7 +334,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
     const { bytes } = packTyped(this.schema.behaviour, values, 'values')
     editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
       insertTyped(this, this.element, index, bytes)
-      this.engine.updated('local')
+      this.engine.updated('local', false)
     })
   }
 

@@ -229,15 +229,16 @@ export class Run {
       const type = typeAt(this.#script.schema, path)
       demand(type === undefined || allowPartialObject(this.#script.schema, path) || isWritten(type, part), 'nothing is invented', () => `nobody wrote ${show(part)} at /${path.join('/')} in ${show(sight)}`)
     }
+    // A schema would read a null as an empty value.
+    demand(!show(user.doc).includes('null'), 'nothing is invented', () => `nobody wrote a null in ${show(user.doc)}`)
     this.#ledger.check(user.knowledge, sight)
   }
 }
 
-/** An object under a key needs no creation, so a late edit of one without an id can start it again. Its other fields read as defaults. */
+/** An object under a key needs no creation, so a late edit or move of one without an id can start it again. Its other fields read as defaults. */
 function allowPartialObject(schema, path) {
-  const object = typeAt(schema, path).kind === 'plain' ? path.slice(0, -1) : path
-  const type = present(typeAt(schema, object))
-  return type.kind === 'object' && !type.hasId && typeAt(schema, object.slice(0, -1)).kind !== 'list'
+  const type = present(typeAt(schema, typeAt(schema, path).kind === 'plain' ? path.slice(0, -1) : path))
+  return type.kind === 'object' && !type.hasId
 }
 
 /** A record that comes back from the trash as one of a similar type keeps the fields that this type lacks. */
