@@ -19,8 +19,10 @@ pub use crate::api::read::rich::Formatter;
 pub use crate::encoding::runs::{with_runs, without_runs};
 #[cfg(feature = "serde")]
 pub use crate::matching::elements::{Passage, is_other_record, match_passages};
-pub use crate::matching::ids::{ID_FIELDS, block_id};
+pub use crate::matching::ids::{IdScope, UNASSIGNED_IDS, block_id, record_id};
 pub use crate::matching::text::diff_lines;
+#[cfg(feature = "serde")]
+pub use crate::reconcile::shape::Rule as ShapeRule;
 pub use bulk::{freed_bytes, live_bytes};
 pub use savepoint::Savepoint;
 
@@ -48,6 +50,21 @@ impl Doc {
     #[doc(hidden)]
     pub fn may_have_marks(&self) -> bool {
         self.state().may_have_marks()
+    }
+}
+
+#[cfg(feature = "serde")]
+impl crate::MapMut<'_> {
+    /// Like [`replace_with_map`](Self::replace_with_map), for an object with fixed fields. In a declared document, undoing
+    /// its creation deletes it as a whole, as for a struct, so that a concurrent edit cannot leave a part of it.
+    #[doc(hidden)]
+    pub fn replace_with_struct(&mut self, key: &str) -> crate::MapMut<'_> {
+        if !self.0.state().is_declared() || self.0.view().shown(&key.into()).is_some() {
+            return self.replace_with_map(key);
+        }
+        self.begin_replacement(key);
+        self.0.delete_key_on_undo(key);
+        self.create_map(key)
     }
 }
 

@@ -5,7 +5,7 @@ use crdt_core::internal::sorted::SortedMap;
 
 use super::{ConflictFinder, is_initial};
 use crate::changes::change::{Candidate, Conflict, Rule};
-use crate::matching::ids::{ID_FIELDS, WEAK_ID_FIELD};
+use crate::matching::ids::{IdScope, read_id};
 use crate::state::path::Path;
 use crate::value::Scalar;
 
@@ -28,8 +28,8 @@ impl ConflictFinder<'_> {
 
     /// The id of a record, and the event that wrote it.
     pub(super) fn id_of(&self, record: &Path) -> Option<(Dot, &Scalar)> {
-        let mut fields = ID_FIELDS.into_iter().filter(|field| *field != WEAK_ID_FIELD);
-        fields.find_map(|field| self.state.plain_field(record, field)).filter(|(_, id)| **id != Scalar::Null)
+        let field = |name: &str| self.state.plain_field(record, name);
+        read_id(IdScope::Document.fields(), field, |(_, id)| Some(id)).map(|(_, id)| id)
     }
 
     fn same_id_conflict(&self, records: &[Record]) -> Option<Conflict> {
