@@ -11,7 +11,7 @@ use crdt_core::{Dot, Span, VersionVector};
 use super::{ConflictFinder, sort_by_path};
 use crate::changes::change::{Conflict, Rule};
 use crate::graph::derived::is_derived_id;
-use crate::matching::ids::ID_FIELDS;
+use crate::matching::ids::IdScope;
 use crate::state::State;
 use crate::state::path::{ContainerType, Key, Path};
 
@@ -88,7 +88,7 @@ impl Answer {
     fn is_unaffected_by(&self, finder: &ConflictFinder<'_>, place: &Path) -> bool {
         let state = finder.state;
         let field = place.parent().and_then(|(_, key)| key.name.as_str());
-        let is_id = field.is_some_and(|field| ID_FIELDS.contains(&field));
+        let is_id = field.is_some_and(|field| IdScope::Collection.fields().any(|id| id == field));
         let Some(pointer) = state.pointer(place).filter(|_| !is_id && state.shows(place)) else {
             return false;
         };

@@ -30,6 +30,8 @@ pub(super) struct Sight {
     pub(super) value: Value,
     /// The same with the fields of earlier variants, which a struct leaves in the document.
     pub(super) stored: Value,
+    /// An app with JSON sees those fields too.
+    pub(super) has_structs: bool,
     pub(super) trash: Value,
     pub(super) conflicts: Value,
 }
@@ -79,7 +81,10 @@ impl Ledger {
     /// Notes what an edit, an undo or a redo has removed from the sight of its user.
     pub(super) fn note_removals(&mut self, user: &mut Knowledge, before: &Sight, after: &Sight) {
         self.edits += 1;
-        let hidden = &tokens(&before.value) - &tokens(&after.value);
+        // A copy has the values of its original, so it counts if there are fewer of one.
+        let (old, new) = (counts(&before.value), counts(&after.value));
+        let is_rarer = |token: &Token| new.get(token) < old.get(token);
+        let hidden: BTreeSet<Token> = old.keys().copied().filter(is_rarer).collect();
         let dropped = &before.tokens() - &after.tokens();
         user.removed.extend(hidden.union(&dropped).map(|token| (*token, self.edits)));
     }
@@ -180,7 +185,8 @@ impl Ledger {
 
 impl Sight {
     fn tokens(&self) -> BTreeSet<Token> {
-        [&self.value, &self.trash, &self.conflicts].into_iter().flat_map(tokens).collect()
+        let readable = if self.has_structs { &self.value } else { &self.stored };
+        [readable, &self.trash, &self.conflicts].into_iter().flat_map(tokens).collect()
     }
 
     /// How many objects have an id, in the value and in the trash.
@@ -249,6 +255,14 @@ pub(super) fn route(root: &Value, path: &[String]) -> Route {
 
 pub(super) fn tokens(value: &Value) -> BTreeSet<Token> {
     parts(value).into_iter().flat_map(|(_, part)| tokens_of_scalar(part)).collect()
+}
+
+fn counts(value: &Value) -> BTreeMap<Token, usize> {
+    let mut counts = BTreeMap::new();
+    for token in parts(value).into_iter().flat_map(|(_, part)| tokens_of_scalar(part)) {
+        *counts.entry(token).or_default() += 1;
+    }
+    counts
 }
 
 pub(super) fn placed_tokens(value: &Value) -> Vec<(Token, Route)> {

@@ -14,8 +14,7 @@ use super::{Script, Step};
 use crate::intent::{Checked, Law, require, unreadable};
 
 struct User {
-    schema: Type,
-    is_initial: bool,
+    script: Rc<Script>,
     doc: Doc,
     undo: UndoManager,
     clipboard: Clipboard,
@@ -32,7 +31,7 @@ struct User {
 }
 
 pub(super) struct Run {
-    script: Script,
+    script: Rc<Script>,
     app: App,
     users: Vec<User>,
     ledger: Ledger,
@@ -41,6 +40,7 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn start(script: &Script) -> Result<Run, (Law, String)> {
+        let script = Rc::new(Script { steps: Vec::new(), ..script.clone() });
         let app = App { shape: script.schema.shape(script.mode), has_structs: script.has_structs };
         let mut ledger = Ledger::default();
         let mut knowledge = Knowledge::default();
@@ -58,8 +58,7 @@ impl Run {
             }
             let mut user = User {
                 sight: Rc::default(),
-                schema: script.schema.clone(),
-                is_initial: script.is_initial,
+                script: Rc::clone(&script),
                 undo: UndoManager::new(&mut doc, UndoOptions::default()),
                 doc,
                 clipboard: None,
@@ -73,7 +72,7 @@ impl Run {
             user.expect(&script.start, "the start")?;
             users.push(user);
         }
-        Ok(Run { script: script.clone(), app, users, ledger, now: 1_000 })
+        Ok(Run { script, app, users, ledger, now: 1_000 })
     }
 
     /// What a user chooses the next action from.
@@ -289,12 +288,13 @@ impl User {
         }
         let stored = json!(self.doc.value());
         let value = read(stored.clone());
-        self.sight = Rc::new(Sight { value, stored, trash: trash.collect(), conflicts: conflicts.into() });
+        let has_structs = self.script.has_structs;
+        self.sight = Rc::new(Sight { value, stored, has_structs, trash: trash.collect(), conflicts: conflicts.into() });
     }
 
     fn expect(&self, wanted: &Value, step: &str) -> Checked {
         let shown = &self.sight.value;
-        let is_right = self.schema.known(shown) == self.schema.known(wanted);
+        let is_right = self.script.schema.known(shown) == self.script.schema.known(wanted);
         require(!self.is_alone || is_right, Law::PlainData, || {
             format!("{step} gives {shown} instead of {wanted}")
         })
@@ -308,13 +308,13 @@ impl User {
 
     /// What an action does to plain data, unless it does not fit the value or the schema.
     fn apply(&mut self, action: &Action, before: &Value) -> Option<(Value, Path)> {
-        let schema = &self.schema;
+        let schema = &self.script.schema;
         if let (Edit::Paste, Some((from, _))) = (&action.edit, &self.clipboard) {
             (schema.at(from) == schema.at(&action.path)).then_some(())?;
         }
         if let Edit::Move(from) = &action.edit {
             // A text of the initial content is a plain string until its first edit.
-            let may_be_text = *schema.at(from)? == Type::Text && !self.is_initial;
+            let may_be_text = *schema.at(from)? == Type::Text && !self.script.is_initial;
             let is_plain = before.pointer(&pointer(from))?.is_string() && !may_be_text;
             (!is_plain).then_some(())?;
         }
