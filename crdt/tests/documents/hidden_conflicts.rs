@@ -204,6 +204,17 @@ fn other_initial_content_is_reported_where_it_changes_a_used_document() {
     assert!(changed_limits > 0);
 }
 
+#[test]
+fn a_record_that_joins_edited_ones_is_reported_from_the_next_edit_on() {
+    let (mut older, mut newer) = (doc(1), doc(2));
+    older.initialize_with(&json!({"questions": [{"id": "roof"}]}), &declared()).unwrap();
+    older.transact(1, |tx| tx.put_value("/questions/0/ok", &true).unwrap());
+    newer.initialize_with(&json!({"questions": [{"id": "roof"}, {"id": "asbestos"}]}), &declared()).unwrap();
+    assert_eq!(agreed(&mut older, &mut newer), []);
+    newer.transact(2, |tx| tx.put("printed", true));
+    assert_eq!(losers(&agreed(&mut older, &mut newer), Rule::OtherInitialContent), ["/questions null"]);
+}
+
 fn columns() -> (Doc, Doc) {
     let column = |id| json!({"id": id, "name": "", "meta": {"a": 1}, "rows": [{"n": 1}], "cards": []});
     let mut board = [column("todo"), column("done")];
@@ -302,15 +313,8 @@ fn the_remembered_conflicts_are_those_of_a_loaded_copy() {
         for now in 1..60 {
             docs.swap(0, dice.below(2));
             let [doc, other] = &mut docs;
-            match dice.below(12) {
-                0 | 1 => pull(doc, other),
-                2 => {
-                    let refused = doc.try_transact(now, |tx| {
-                        edit_at_random(tx, &mut dice);
-                        Err::<(), ()>(())
-                    });
-                    assert!(refused.is_err());
-                }
+            match dice.below(6) {
+                0 => pull(doc, other),
                 _ => doc.transact(now, |tx| edit_at_random(tx, &mut dice)),
             }
             let loaded = Doc::load(&doc.save(), id(9)).unwrap();

@@ -322,6 +322,9 @@ pub enum Rule {
     /// shows that of another. The winner is the present value. A loser is the earlier value if that was a plain one,
     /// and otherwise null. Writing the value resolves this. For a list, so does inserting, moving or deleting an
     /// element, or editing each record that it has gained.
+    ///
+    /// If users have edited initial records or their list, differences between those records are listed only from the
+    /// first edit after the merge on.
     OtherInitialContent,
 }
 

@@ -142,6 +142,8 @@ impl Observers {
     /// Stops recording a local transaction that has failed, and drops what was recorded. `end` is from the
     /// start of the transaction.
     pub(crate) fn abort_transaction(&mut self, now_ms: u64, end: Option<InversesEnd>) {
+        // The conflicts may have been listed within the transaction, whose ids will be used again.
+        self.last_conflicts = LastAnswer::default();
         if let Some((inverses, end)) = self.recorder_mut().and_then(Recorder::inverses).zip(end) {
             inverses.truncate(end);
         }

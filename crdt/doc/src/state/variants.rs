@@ -4,7 +4,9 @@
 //! the change notes both variants in the record. Each note is a removed member of a remove-wins set, which no release
 //! shows, and which an undo leaves in place.
 
-use crdt_core::codec::{from_bytes, to_bytes};
+use crdt_core::codec::from_bytes;
+#[cfg(feature = "serde")]
+use crdt_core::codec::to_bytes;
 
 use super::State;
 use super::leaf::Set;
@@ -34,6 +36,7 @@ impl Variant {
         key.ty == ContainerType::RwSet && key.name.as_str() == Some(NOTES)
     }
 
+    #[cfg(feature = "serde")]
     pub(crate) fn into_member(self) -> Scalar {
         to_bytes(&((self.tag, self.name), (self.fields, self.is_complete))).into()
     }

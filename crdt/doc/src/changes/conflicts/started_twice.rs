@@ -55,9 +55,15 @@ impl ConflictFinder<'_> {
             *first = dot.min(*first);
         }
         let graph = self.state.graph();
-        let is_start = |first: &&Dot| firsts.values().all(|other| !graph.saw(**first, *other));
-        let starts = firsts.values().filter(|first| !is_derived_id(first.replica)).filter(is_start);
-        starts.map(|first| first.replica).collect()
+        // A text may have many writers and few starts, so each is compared only with the starts found so far.
+        let mut starts: Vec<Dot> = Vec::new();
+        for first in firsts.into_values() {
+            if !starts.iter().any(|start| graph.saw(first, *start)) {
+                starts.retain(|start| !graph.saw(*start, first));
+                starts.push(first);
+            }
+        }
+        starts.into_iter().map(|start| start.replica).filter(|author| !is_derived_id(*author)).collect()
     }
 
     /// The elements that a replica has inserted, oldest first. Those with ids conflict as [`Rule::SameId`].

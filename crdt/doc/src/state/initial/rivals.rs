@@ -7,6 +7,7 @@ use super::InitialContent;
 use crate::graph::derived::is_derived_id;
 use crate::state::nodes::NodeIdx;
 use crate::state::path::{Name, Path};
+use crate::text::Text;
 
 impl InitialContent<'_> {
     /// The author of initial content that a key shows, and the other authors whose content users have worked with.
@@ -18,7 +19,7 @@ impl InitialContent<'_> {
         path: &Path,
     ) -> Option<(ReplicaId, Vec<ReplicaId>)> {
         let authors = [self.authors(map, key), self.placers(path)].concat();
-        if authors.len() < 2 || self.is_settled(path, &authors) {
+        if authors.len() < 2 || self.is_settled(path, &authors) || self.is_fresh_union(path, &authors) {
             return None;
         }
         let mut shown = None;
@@ -42,6 +43,22 @@ impl InitialContent<'_> {
             None => self.state.for_each_event(path, &mut |event| events.push(event)),
         }
         events.into_iter().any(|event| self.knows_all(event, authors))
+    }
+
+    /// Whether a container is or lies in a list of initial records, users have worked on such records, and nobody has
+    /// edited the document since the versions met. The merge that unites edited records reports no conflict.
+    fn is_fresh_union(&self, path: &Path, authors: &[ReplicaId]) -> bool {
+        let nodes = self.state.nodes();
+        let is_in_record = nodes.record_on(path).is_some_and(|(record, _)| nodes.is_initial_record(record));
+        if !is_in_record && self.placers(path).is_empty() {
+            return false;
+        }
+        let order = self.state.texts().get(path).map(Text::events).unwrap_or_default();
+        let is_edited = |record| nodes.is_initial_record(record) && self.has_edit(record, &|_| true);
+        let is_worked_on = order.iter().any(|span| !is_derived_id(span.replica))
+            || nodes.records().into_iter().any(is_edited);
+        let mut latest = self.state.version().iter().map(|(replica, seq)| Dot::new(replica, seq));
+        is_worked_on && !latest.any(|event| self.knows_all(event, authors))
     }
 
     fn knows_all(&self, event: Dot, authors: &[ReplicaId]) -> bool {
