@@ -90,11 +90,14 @@ export interface Conflict {
     | 'resetTwice'
     | 'initialContent'
     | 'sameId'
+    | 'otherVariant'
+    | 'startedTwice'
+    | 'otherInitialContent'
   winner: Candidate
   losers: Candidate[]
   /** The range, if the conflict is between marks. */
   mark?: { key: string; from: number; to: number }
-  /** The id of the list element or tree node, if the conflict is about one. */
+  /** The id of the list element, tree node or entry of the trash, if the conflict is about one. */
   item?: string
 }
 

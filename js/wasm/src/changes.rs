@@ -8,6 +8,7 @@ use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
 
 use crate::pack::{Field, Pack, Packer, With};
+use crate::trash::entry_id;
 
 /// The name of a variant that `crdt` has gained since this file was last updated.
 const UNKNOWN: &str = "unknown";
@@ -106,6 +107,9 @@ fn pack_conflict(conflict: &Conflict, doc: &Doc, out: &mut Packer) {
         Rule::ResetTwice => "resetTwice",
         Rule::InitialContent => "initialContent",
         Rule::SameId => "sameId",
+        Rule::OtherVariant => "otherVariant",
+        Rule::StartedTwice => "startedTwice",
+        Rule::OtherInitialContent => "otherInitialContent",
         _ => UNKNOWN,
     };
     let to_utf16 = |pos| doc.text(&conflict.path).map_or(pos, |text| text.char_to_utf16(pos));
@@ -113,6 +117,7 @@ fn pack_conflict(conflict: &Conflict, doc: &Doc, out: &mut Packer) {
         let (key, from, to) = (mark.key.as_str(), to_utf16(mark.range.start), to_utf16(mark.range.end));
         With(move |out| out.object(&[("key", &key), ("from", &from), ("to", &to)]))
     });
+    let entry = conflict.trashed.as_ref().map(entry_id);
     let mut fields: Vec<Field<'_>> = vec![
         ("path", &conflict.path),
         ("rule", &rule),
@@ -122,7 +127,9 @@ fn pack_conflict(conflict: &Conflict, doc: &Doc, out: &mut Packer) {
     if let Some(mark) = &mark {
         fields.push(("mark", mark));
     }
-    if let Some(item) = &conflict.item {
+    if let Some(entry) = &entry {
+        fields.push(("item", entry));
+    } else if let Some(item) = &conflict.item {
         fields.push(("item", item));
     }
     out.object(&fields);

@@ -16,9 +16,15 @@ fn parse_id(id: &str) -> Result<ContainerId> {
     anchor::parse_id(id).ok_or_else(|| refused(MoveError::NotFound))
 }
 
-fn pack_trashed(record: Trashed, out: &mut Packer) {
+/// The id under which JavaScript knows an entry of the trash.
+pub(crate) fn entry_id(record: &ContainerId) -> String {
     let mut id = String::new();
-    anchor::push_id(&mut id, &record.id);
+    anchor::push_id(&mut id, record);
+    id
+}
+
+fn pack_trashed(record: Trashed, out: &mut Packer) {
+    let id = entry_id(&record.id);
     out.object(&[
         ("id", &id),
         ("value", &record.value),

@@ -196,6 +196,25 @@ impl RawDoc {
         self.write(&map, &|map| map.reconcile_with(&path, &value, &shape))
     }
 
+    /// Notes the fields of a variant in the record at an address. `fields` is a packed list of strings.
+    #[wasm_bindgen(js_name = noteVariant)]
+    pub fn note_variant(
+        &mut self,
+        handle: &Handle,
+        tag: &str,
+        name: &str,
+        fields: &[u8],
+        is_complete: bool,
+    ) -> Result<()> {
+        let fields = Unpacker::new(fields).value()?;
+        let fields = fields.as_list().unwrap_or_default().iter().filter_map(Value::as_str);
+        let fields: Vec<String> = fields.map(str::to_owned).collect();
+        self.edit_map(handle, 1, &mut |record| {
+            record.note_variant(tag, name.into(), fields.clone(), is_complete);
+            Ok(())
+        })
+    }
+
     pub fn initialize(&mut self, content: &[u8], rules: &[u8]) -> Result<bool> {
         let (content, shape) = unpack_with_shape(content, rules)?;
         self.settled()?.initialize_with(&content, &shape).map_err(value_error)
