@@ -17,6 +17,7 @@ import { below, partsOf, TOP, type Position } from './parts.js'
 import { declaredRules, idOf, isRecord, needsReconciling, type Field } from './records.js'
 import type { Parts, Records, Variants } from './schema.js'
 import { TrashedRecords } from './trashed.js'
+import { noteVariants, type VariantChange } from './variant-notes.js'
 import { rulesOfValue } from './varying.js'
 
 type Entries = Record<string, unknown>
@@ -39,6 +40,7 @@ export function reconcile(
     if (records !== undefined && !raw.isDeclared()) raw.declare(locator)
     raw.reconcile(locator, pack(plan.value as Value), pack(plan.rules))
     const top = raw.pointer(locator) ?? ''
+    for (const change of plan.variantChanges) noteVariants(engine, top, change)
     for (const { map, key, field, input, isNew } of plan.replacements) {
       const parent = new MapHandle(engine, raw.addressAt(top + map))
       // A record that has come back from the trash has brought its own container, with the edits of others.
@@ -95,6 +97,7 @@ class Plan {
   readonly value: unknown
   /** The changed containers that no shape can name. They are written afterwards, each in the map at a pointer. */
   readonly replacements: { map: string; key: string; field: Field; input: unknown; isNew: boolean }[] = []
+  readonly variantChanges: VariantChange[] = []
   readonly #types = new Map<string, string>()
   readonly #movablePatterns = new Set<string>()
   /** The stored records that may move, by their schemas and identities. */
@@ -200,6 +203,7 @@ class Plan {
     const isSameRecord = records !== undefined && id !== undefined && isEqual(id, idOf(stored))
     if (!isSameRecord) return this.#entries(parts, input, undefined, at)
 
+    this.variantChanges.push({ pointer: at.pointer, variants, values: [stored as Entries, input] })
     const oldParts = variants.of(stored)
     const holdsRecords = (field: Field) => field.isMovable === true || needsReconciling(field, records)
     // The old fields stay for a concurrent variant that has them. But hidden records could neither move nor go to the trash.
