@@ -225,7 +225,7 @@ impl UndoManager {
         share_ids(doc, Arc::default());
         let ids = Arc::make_mut(&mut self.ids);
         ids.note_author(doc.author());
-        ids.begin_step(step.first_event());
+        ids.begin_step(step.first_event(), doc.state().next_event(0));
         let shared = SharedRecords::of(step.inverses(), direction, doc.state(), ids);
         let spared = step.into_inverses().filter_map(|inverse| shared.spare(inverse, doc.state(), ids));
         let mut spared: Vec<Inverse> = spared.collect();

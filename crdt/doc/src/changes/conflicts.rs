@@ -465,7 +465,7 @@ fn is_initial(author: ReplicaId) -> bool {
 }
 
 /// A value as a candidate shows it. A map or list becomes a string of JSON.
-fn as_scalar(value: Value) -> Scalar {
+pub(super) fn as_scalar(value: Value) -> Scalar {
     match value {
         Value::Scalar(scalar) => scalar,
         container => container.to_string().into(),

@@ -23,7 +23,7 @@ impl Place<'_> {
     /// Restores a field, which belongs at this place.
     pub(crate) fn restore_field(&mut self, field: Field, ids: &mut IdMap) {
         let path = self.path();
-        if self.state().pointer(&path).is_none() {
+        if !self.state().is_kept(&path) {
             return;
         }
         if ids.is_rebase() {

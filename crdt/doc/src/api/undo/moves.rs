@@ -41,9 +41,16 @@ pub(super) fn edit_record(tx: &mut Tx<'_>, home: &Path, edit: RecordEdit, ids: &
             }
         }
         RecordEdit::Restore(site, content) if !is_kept => restore(tx, (home, record), &site, content, ids),
-        RecordEdit::Delete if is_shown => place.delete_record(),
+        RecordEdit::Delete if is_shown || is_kept && is_just_discarded(&place, ids) => place.delete_record(),
         _ => {}
     }
+}
+
+/// Whether the running step has moved a new record around this place to the trash. It goes on to undo what was done in there.
+fn is_just_discarded(place: &Place<'_>, ids: &IdMap) -> bool {
+    let nodes = place.state().nodes();
+    let deletion = nodes.trashed_around(place.number()).and_then(|record| nodes.deletion_of(record));
+    deletion.is_some_and(|(event, _)| ids.is_of_running_step(event))
 }
 
 /// Whether a record in the trash is in the right place once its deletion is taken back: at the site, or where others have
@@ -58,7 +65,7 @@ fn returns_by_itself(record: &Place<'_>, site: &Site, ids: &IdMap) -> bool {
     // The home in a list is named after the element, and a site after its placeholder.
     let has_name = origin.name == site.name || is_home && site.is_home;
     let is_site = nodes.path(origin.parent) == site.parent && has_name;
-    (is_site || event.is_some_and(|event| ids.is_of_others(event)))
+    (is_site || event.is_some_and(|event| ids.is_of_others(event) && ids.is_since_step(record.state(), event)))
         && nodes.is_usable(record.number(), &origin)
 }
 
@@ -120,7 +127,8 @@ fn has_room(parent: &Place<'_>, record: NodeIdx, site: &Site, ids: &IdMap) -> bo
     let value = site.name.as_str().and_then(|key| parent.view().entry_value(key));
     // The user has approved of a rebased move, which may replace a value like any other.
     let is_free = ids.is_rebase() || matches!(value, None | Some(Value::Scalar(Scalar::Null)));
-    let is_in_trash = site.is_in_trash && parent.state().is_in_trash(&parent.path());
+    let may_be_in_trash = site.is_in_trash || is_just_discarded(parent, ids);
+    let is_in_trash = may_be_in_trash && parent.state().is_in_trash(&parent.path());
     is_free && if is_in_trash { !parent.is_inside(record) } else { parent.check_move(record).is_ok() }
 }
 

@@ -4,7 +4,7 @@ use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, Hlc};
 
 use crate::changes::change::{Candidate, Conflict, Rule};
-use crate::changes::conflicts::ConflictFinder;
+use crate::changes::conflicts::{ConflictFinder, as_scalar};
 use crate::changes::recorder::Recorder;
 use crate::graph::derived::Purpose;
 use crate::state::container_id::ContainerId;
@@ -141,6 +141,14 @@ impl ConflictFinder<'_> {
             lost.retain(|(event, _)| event.replica != deletion.replica && !is_deletion(event));
             self.state.graph().retain_unseen(deletion, &mut lost)?;
             return self.loss_in_entry(entry, deletion, lost);
+        }
+
+        // Nobody has deleted this record, but all its places are gone. The conflict is the only way to its content.
+        if self.state.is_declared()
+            && nodes.is_live_record(record)
+            && let Some(((event, ..), value)) = moves.first().zip(nodes.view(record).value())
+        {
+            lost.push((*event, as_scalar(value)));
         }
 
         let (_, liveness) = nodes.entry_of(record)?;

@@ -46,6 +46,8 @@ pub(crate) struct IdMap {
     by_undo: DotRanges,
     /// The [first event](super::Step::first_event) of the running step.
     step_event: Option<Dot>,
+    /// The last local event before it began to run.
+    running_after: Option<Dot>,
     /// The resets of counters that have been undone.
     undone_resets: DotRanges,
     /// The events by which undos have taken back additions to counters.
@@ -151,8 +153,14 @@ impl IdMap {
         is_foreign(event, &self.authors) || self.on_behalf.contains(event)
     }
 
-    pub(crate) fn begin_step(&mut self, first_event: Option<Dot>) {
+    /// `last_event` is the last local one before the step is undone or redone.
+    pub(crate) fn begin_step(&mut self, first_event: Option<Dot>, last_event: Dot) {
         self.step_event = first_event;
+        self.running_after = Some(last_event);
+    }
+
+    pub(crate) fn is_of_running_step(&self, event: Dot) -> bool {
+        self.running_after.is_some_and(|last| event.replica == last.replica && event.seq > last.seq)
     }
 
     /// Whether an event was not there when the running step was made. Only such an event can be in the way of its undo.

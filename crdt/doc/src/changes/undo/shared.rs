@@ -44,12 +44,9 @@ impl SharedRecords {
             }
         }
         // A redo has to delete again what its undo has restored for others. What it moves away first is not in its way.
-        let is_of_others = |event| {
-            let is_foreign = match direction {
-                Direction::Undo => ids.is_of_others(event),
-                Direction::Redo => is_foreign(event, ids.authors()) && !departing.contains(event),
-            };
-            is_foreign && ids.is_since_step(state, event)
+        let is_of_others = |event| match direction {
+            Direction::Undo => ids.is_of_others(event),
+            Direction::Redo => is_foreign(event, ids.authors()) && !departing.contains(event),
         };
         for_each_removal(step, &mut |inverse| {
             // A tree node keeps its content in the trash, so only the undo of its creation takes something away.
@@ -145,13 +142,13 @@ impl SharedRecords {
             return Some(inverse);
         }
         let path = target(&inverse, state, ids)?;
-        // A value that the new record has replaced comes back once that is in the trash.
-        let restores_value = matches!(&inverse, Inverse::RestoreKey { content, .. } if !content.is_empty());
+        // Once the new record is in the trash, its key goes back to what it has held before.
+        let restores_key = matches!(inverse, Inverse::RestoreKey { .. });
         for (depth, key) in path.keys().iter().enumerate() {
             let parent = Path::from(&path.keys()[..depth]);
             let any_generation = (parent.clone(), key.name.without_generation());
             let is_discarded = if key.ty == ContainerType::Generation {
-                !restores_value && self.discarded_keys.contains(&any_generation)
+                !restores_key && self.discarded_keys.contains(&any_generation)
             } else {
                 self.discarded.contains(&(parent, key.name.clone()))
             };

@@ -292,6 +292,8 @@ pub(super) fn replace_copy(place: &mut Place<'_>, copy: &Path, original: &Path) 
     let slot = place.state().nodes().shown_in(copy)?;
     let mut parent = place.at_node(slot.parent);
     parent.check_move(record).ok()?;
+    // A concurrent move may take the record away again, and its new list has to stay without it.
+    parent.at_node(copy).keep_parent();
     parent.at_node(record).keep_parent();
     parent.at_node(record).lift();
     let destination = match &slot.name {
