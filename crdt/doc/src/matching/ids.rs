@@ -96,6 +96,15 @@ pub(crate) fn changed_id(before: &Node, after: &Node) -> Option<&'static str> {
     (field == other && field != WEAK_ID_FIELD && old != new && !old.is_blank()).then_some(field)
 }
 
+/// The field in which a new value has another id than the stored one in its place. A blank id has not been assigned yet.
+#[cfg(feature = "serde")]
+pub(crate) fn other_id(stored: &Value, new: &Node) -> Option<&'static str> {
+    let (field, old) = record_id(stored, IdScope::Document.fields())?;
+    let (other, new) = id_of(new)?;
+    let old = old.as_scalar().filter(|old| !old.is_blank())?;
+    (field == other && old != new).then_some(field)
+}
+
 /// Whether two elements are equal, or are records with one id or with the same values in the plain fields that both have.
 ///
 /// Replicas merge initial content by this, so every release has to give the same answer.

@@ -10,6 +10,7 @@ use crdt_core::internal::sorted::SortedMap;
 use super::Share;
 use super::elements::{self, Sources};
 use super::identity::{Identity, hash};
+use super::ids::other_id;
 use super::likeness::MAX_CANDIDATES;
 use crate::value::Value;
 use crate::value::convert::node::{ListKind, MapKind, Node};
@@ -41,6 +42,8 @@ pub(crate) struct Found<'a> {
     added: Vec<(Vec<String>, &'a Node, bool)>,
     /// The numbers of the moves that lead to the trash.
     deletions: Vec<usize>,
+    /// The keys of the new maps that have another id than the old ones in their places, each with its id field.
+    strangers: Vec<(Vec<String>, &'static str)>,
 }
 
 /// A part of the old value that the new one does not continue.
@@ -70,6 +73,10 @@ impl<'a> Found<'a> {
 
     pub(crate) fn added(&self) -> &[(Vec<String>, &'a Node, bool)] {
         &self.added
+    }
+
+    pub(crate) fn strangers(&self) -> &[(Vec<String>, &'static str)] {
+        &self.strangers
     }
 
     pub(crate) fn deletions(&self) -> &[usize] {
@@ -223,6 +230,12 @@ impl<'a, 's> Search<'a, 's> {
             return;
         }
         let is_same = !new.value.replaces(old.value) && !self.is_other_record(&old, &new);
+        if is_same
+            && new.is_entry
+            && let Some(field) = other_id(old.value, new.value)
+        {
+            self.found.strangers.push((new.keys.clone(), field));
+        }
         let is_loose = holds_loosely(new.value);
         match (old.value, new.value) {
             (Value::Map(before), Node::Map(after, absent, _)) if is_same => {

@@ -41,8 +41,15 @@ impl Existence {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
             (Existence::Unkept, ..) => place.undoable(|place| Some(Inverse::Clear { path: place.path() })),
-            (Existence::Created, ..) => place.undoable(|place| Some(Existence::Uncreated.at(place.path()))),
-            (Existence::Uncreated, ..) => place.undoable(|place| Some(Existence::Created.at(place.path()))),
+            (Existence::Created, ..) => place.undoable(|place| {
+                let map = place.nodes().get(parent);
+                let generation = Generation::current(Some(map), key.name.as_str()?);
+                Some(Existence::Uncreated(generation).at(place.path()))
+            }),
+            (Existence::Uncreated(generation), ..) => {
+                place.at_node(parent).resume_empty_key(key.name.as_str().unwrap_or_default(), generation);
+                place.undoable(|place| Some(Existence::Created.at(place.path())));
+            }
             (Existence::DeleteKey(created), _) => {
                 let mut map = place.at_node(parent);
                 let key = key.name.as_str().unwrap_or_default();
@@ -196,6 +203,15 @@ impl Place<'_> {
             }
         }
         true
+    }
+
+    /// Lets a key of this map that shows nothing continue a generation, whose value a redo is about to write again. The
+    /// redos of earlier steps may have left the key in another one.
+    fn resume_empty_key(&mut self, key: &str, generation: Generation) {
+        let current = self.current_name(key);
+        if !current.generation().continues(generation) && self.view().first_visible(&current).is_none() {
+            self.renew(key, self.replacing(key).restoring(generation));
+        }
     }
 
     /// Whether only the replicas in `own` have written the greatest generation in the register at this place.

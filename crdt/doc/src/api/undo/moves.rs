@@ -65,7 +65,8 @@ fn returns_by_itself(record: &Place<'_>, site: &Site, ids: &IdMap) -> bool {
     // The home in a list is named after the element, and a site after its placeholder.
     let has_name = origin.name == site.name || is_home && site.is_home;
     let is_site = nodes.path(origin.parent) == site.parent && has_name;
-    (is_site || event.is_some_and(|event| ids.is_of_others(event) && ids.is_since_step(record.state(), event)))
+    (is_site
+        || event.is_some_and(|event| ids.is_of_others(event) && ids.is_since_step(record.state(), event)))
         && nodes.is_usable(record.number(), &origin)
 }
 

@@ -110,6 +110,14 @@ impl ConflictFinder<'_> {
         Some((event, Candidate { value, author: event.replica, stamp }))
     }
 
+    /// The latest move of the record that was created under a key, and whose departure has made a user start `name`.
+    fn last_move_from(&self, map: &Path, name: &Name) -> Option<Dot> {
+        let nodes = self.state.nodes();
+        let record = nodes.away_from(nodes.number_at(map)?, &name.without_generation()).next()?;
+        let (placements, liveness) = nodes.entry_of(record)?;
+        placements.latest().map(|(event, ..)| event).or(liveness.latest().map(|(event, ..)| event))
+    }
+
     /// The edits that are left in the deleted generation `name` of a key of `map`, with the events involved.
     fn lost_under(&self, map: &Path, name: &Name) -> Option<(Conflict, Vec<Dot>)> {
         let register = map.child(Key::generation_of(name.as_str()?));
@@ -120,10 +128,10 @@ impl ConflictFinder<'_> {
             // An undo has gone back to the first generation. Only the author of a replacement does that.
             _ => match self.state.first_visible(map, &Name::from(name.as_str()?)) {
                 Some(shown) => self.last_event(&map.child(shown))?,
-                None => name
-                    .generation()
-                    .replacement()
-                    .map(|(_, by)| Dot::new(by, self.state.version().get(by)))?,
+                None => match name.generation().replacement() {
+                    Some((_, by)) => Dot::new(by, self.state.version().get(by)),
+                    None => self.last_move_from(map, name)?,
+                },
             },
         };
         let mut lost = self.left_in(map, name);

@@ -2,6 +2,7 @@
 
 use crdt_core::Dot;
 use crdt_core::context::DotRanges;
+use crdt_core::dots::DotStore;
 use crdt_core::internal::sorted::SortedSet;
 
 use crate::changes::undo::ids::IdMap;
@@ -153,6 +154,15 @@ impl Departures {
         Departures(departures)
     }
 
+    /// The moves that have brought the records to where they are, which count as content of that place.
+    pub(in crate::changes) fn moves(&self, state: &State) -> DotRanges {
+        let mut events = DotRanges::new();
+        for (placements, _) in self.0.iter().filter_map(|record| state.nodes().entry_of(*record)) {
+            placements.for_each_dot(&mut |event| events.insert_span(event.into()));
+        }
+        events
+    }
+
     /// The events of the records that leave their homes.
     pub(in crate::changes) fn events(&self, state: &State) -> DotRanges {
         let nodes = state.nodes();
@@ -199,8 +209,13 @@ impl Departures {
             |record: &&NodeIdx| last_move(**record).is_none_or(|event| ids.is_since_step(state, event));
         // An undo removes field by field what its step has created, but a redo only deletes what is there.
         let edited = absentees.iter().chain(inner_absentees.iter().filter(|_| direction == Direction::Undo));
+        // A guest also leaves with a record around it, if that is inside what is removed.
+        let departs = |record: NodeIdx| {
+            let mut around = nodes.shown_upwards(record).take_while(|above| *above != number);
+            let is_guest = guests.contains(&record);
+            self.0.contains(&record) || is_guest && around.any(|above| self.0.contains(&above))
+        };
         let mut records = guests.iter().chain(edited.filter(has_left_since));
-        records
-            .any(|record| !self.0.contains(record) && nodes.shown_in(*record).is_some() && !is_back(record))
+        records.any(|record| !departs(*record) && nodes.shown_in(*record).is_some() && !is_back(record))
     }
 }

@@ -38,14 +38,15 @@ impl SharedRecords {
         if state.nodes().has_moves() {
             let departures = Departures::of(step, state, ids);
             shared.add_moved(step, &departures, direction, state, ids);
-            shared.add_discarded(step, state, ids);
+            departing = departures.moves(state);
             if direction == Direction::Redo {
-                departing = departures.events(state);
+                departing.extend(&departures.events(state));
             }
         }
+        shared.add_discarded(step, state, ids);
         // A redo has to delete again what its undo has restored for others. What it moves away first is not in its way.
         let is_of_others = |event| match direction {
-            Direction::Undo => ids.is_of_others(event),
+            Direction::Undo => ids.is_of_others(event) && !departing.contains(event),
             Direction::Redo => is_foreign(event, ids.authors()) && !departing.contains(event),
         };
         for_each_removal(step, &mut |inverse| {

@@ -18,6 +18,7 @@ use super::records::{NewRecord, Records};
 use super::relocation;
 use super::revival::{TrashIndex, keep_unseen, replace_copy, unseen_by_cut};
 use crate::api::edit::MapMut;
+use crate::matching::ids::other_id;
 use crate::matching::relocated::{Found, Gone};
 use crate::reconcile::pointer::{APPEND, Route, Slot, Target, follow};
 use crate::reconcile::shape::Shape;
@@ -56,6 +57,10 @@ pub(crate) fn write(
             mode = Mode::Insert;
             old = None;
         } else if mode == Mode::Reconcile || write.records.has_record(value) {
+            if let Some(field) = other_id(value, &new).filter(|_| mode != Mode::Reconcile && !keys.is_empty())
+            {
+                make_stranger(&mut new, field);
+            }
             // Replacing the value would delete the records that it keeps.
             mode = Mode::Reconcile;
         } else {
@@ -63,7 +68,16 @@ pub(crate) fn write(
         }
     }
 
-    let created = write.records.created(map.0.state(), old, &new);
+    let mut created = write.records.created(map.0.state(), old, &new);
+    if !created.strangers.is_empty() {
+        for (keys, field) in &created.strangers {
+            if let Some(stranger) = new.below_mut(keys) {
+                make_stranger(stranger, field);
+            }
+        }
+        // The records inside them are new now, or have moved.
+        created = write.records.created(map.0.state(), old, &new);
+    }
     let mut templates = Vec::new();
     for keys in created.templates {
         templates.extend(take_template(&mut new, &keys, is_element).map(|template| (keys, template)));
@@ -111,6 +125,13 @@ pub(crate) fn delete(
     let is_trashed = write.trash(map, value);
     write.finish(map, None)?;
     Ok(is_trashed)
+}
+
+/// Makes an object replace one with another id as a whole, so that it gets none of the concurrent edits of that.
+fn make_stranger(object: &mut Node, id_field: &str) {
+    if let Node::Map(_, _, kind @ (MapKind::Record | MapKind::Convertible { .. })) = object {
+        *kind = MapKind::Tagged(id_field.to_owned());
+    }
 }
 
 /// The keys at which a written value will be, with an index for each `-`, and whether it will be a list element.

@@ -24,6 +24,8 @@ pub(super) struct Records {
 pub(super) struct Created {
     pub(super) records: Vec<NewRecord>,
     pub(super) templates: Vec<Vec<String>>,
+    /// The objects that take the places of ones with other ids, although they are no records that move.
+    pub(super) strangers: Vec<(Vec<String>, &'static str)>,
 }
 
 pub(super) struct NewRecord {
@@ -130,6 +132,9 @@ impl Records {
             return created;
         };
         let found = self.search(state, old, new);
+        if self.shape.is_declared() {
+            created.strangers = found.strangers().to_vec();
+        }
         for (keys, node, is_loose) in found.added() {
             let around = Around { is_loose: *is_loose, has_new_id: false };
             self.add_created(keys, (node, &node.to_value()), around, &found, &mut created);

@@ -103,7 +103,9 @@ impl View<'_> {
         let Some(shortlist) = self.shortlist() else {
             return self.children().map(|(key, _)| key.into_owned()).collect();
         };
-        shortlist.keys.iter().filter(|key| self.child(key).has_content()).cloned().collect()
+        // A record from elsewhere is visible even while it is empty.
+        let is_candidate = |child: View<'_>| child.has_content() || child.is_visible();
+        shortlist.keys.iter().filter(|key| is_candidate(self.child(key))).cloned().collect()
     }
 
     fn pass_all_children(&self, mut f: impl FnMut(&Key, &View<'_>) -> bool) {

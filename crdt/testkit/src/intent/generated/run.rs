@@ -166,6 +166,11 @@ impl Run {
             Edit::Copy(..) => return ledger.allow_copy(new),
             Edit::Move(from) | Edit::Repeat(from) => Some((route(&before.value, from), from.clone())),
             Edit::Paste => user.clipboard.as_ref().map(|(from, _)| (user.cut_at.clone(), from.clone())),
+            // Without an id, another variant is another value.
+            Edit::Convert(..) if new.get("id").is_none() => {
+                ledger.allow_copy(new);
+                None
+            }
             Edit::Set(_) | Edit::Insert(_) | Edit::Convert(..) => None,
         };
         if let Some((route_before, from)) = source {
@@ -256,7 +261,8 @@ impl Run {
     }
 
     fn check(&self, index: usize) -> Checked {
-        if !self.script.mode.is_declared() {
+        // With one user, the first law says more.
+        if self.users[index].is_alone {
             return Ok(());
         }
         let sight = self.users[index].sight();
@@ -289,7 +295,13 @@ impl User {
         let stored = json!(self.doc.value());
         let value = read(stored.clone());
         let has_structs = self.script.has_structs;
-        self.sight = Rc::new(Sight { value, stored, has_structs, trash: trash.collect(), conflicts: conflicts.into() });
+        self.sight = Rc::new(Sight {
+            value,
+            stored,
+            has_structs,
+            trash: trash.collect(),
+            conflicts: conflicts.into(),
+        });
     }
 
     fn expect(&self, wanted: &Value, step: &str) -> Checked {

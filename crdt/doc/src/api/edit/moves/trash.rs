@@ -225,6 +225,11 @@ impl Place<'_> {
             cx.event();
         });
         self.end_move();
+        // A list may have lost its last record while it was in the trash, and needs a placeholder at its home.
+        let is_under_key = !self.nodes().is_away(self.node) && self.key().item_name().is_none();
+        if is_under_key && !self.view().has_visible_content() {
+            self.keep();
+        }
     }
 
     fn end_move(&mut self) {
