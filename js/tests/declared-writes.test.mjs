@@ -145,6 +145,24 @@ test('a reconcile leaves a value of another type that the app has only read', ()
   assert.deepEqual(doc.toJSON(), { rooms: 'none', title: 'Flat 2' })
 })
 
+test('a reconcile leaves an entry of another type beside the texts of a record', () => {
+  const doc = Doc.from({ notes: { old: [1] } }, { declared: true })
+  doc.as(s.object({ notes: s.record(s.text()) })).reconcile({ notes: { new: 'Tea' } })
+  assert.deepEqual(doc.toJSON(), { notes: { old: [1], new: 'Tea' } })
+})
+
+test('a record that comes back from the trash gets its new texts as texts', () => {
+  const Cards = s.declared(s.object({ cards: s.list(s.object({ id: s.string(), notes: s.text() })) }))
+  const doc = new Doc()
+  const cards = doc.as(Cards).at('cards')
+  cards.push({ id: 'tea' })
+  cards.delete(0)
+  const card = cards.push({ id: 'tea', notes: 'Green' })
+  const write = notes => doc => doc.reconcile({ cards: [{ id: 'tea', notes }] })
+  concurrently(doc, write('Hot Green'), write('Green tea'))
+  assert.equal(card.get('notes'), 'Hot Green tea')
+})
+
 describe('the id of a record', () => {
   const Card = s.object({ id: s.nullable(s.string()), uuid: s.string(), key: s.string() })
   const Board = s.object({ todo: s.list(Card), done: s.list(Card) })

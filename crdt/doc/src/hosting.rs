@@ -8,10 +8,14 @@ mod savepoint;
 use crdt_core::Delta;
 
 use crate::api::doc::Doc;
+#[cfg(feature = "serde")]
+use crate::api::edit::{ListMut, MapMut};
 use crate::compress::MAX_RATIO_OF_LONG;
 use crate::encoding::history::{self, has_history, split};
 use crate::encoding::snapshot::unpacked;
 use crate::encoding::stored::{self, is_stored};
+#[cfg(feature = "serde")]
+use crate::state::path::ContainerType;
 use crate::value::Value;
 
 pub use crate::api::doc::lineage::Lineage;
@@ -54,17 +58,31 @@ impl Doc {
 }
 
 #[cfg(feature = "serde")]
-impl crate::MapMut<'_> {
+impl MapMut<'_> {
     /// Like [`replace_with_map`](Self::replace_with_map), for an object with fixed fields. In a declared document, undoing
     /// its creation deletes it as a whole, as for a struct, so that a concurrent edit cannot leave a part of it.
     #[doc(hidden)]
-    pub fn replace_with_struct(&mut self, key: &str) -> crate::MapMut<'_> {
+    pub fn replace_with_struct(&mut self, key: &str) -> MapMut<'_> {
         if !self.0.state().is_declared() || self.0.view().shown(&key.into()).is_some() {
             return self.replace_with_map(key);
         }
         self.begin_replacement(key);
         self.0.delete_key_on_undo(key);
         self.create_map(key)
+    }
+
+    /// Like [`list`](Self::list), for a part of a new value. An undo removes it, even if a later edit has kept it.
+    #[doc(hidden)]
+    pub fn new_list(&mut self, key: &str) -> ListMut<'_> {
+        self.0.unkeep_on_undo(key, ContainerType::List);
+        self.list(key)
+    }
+
+    /// Like [`new_list`](Self::new_list), for a map.
+    #[doc(hidden)]
+    pub fn new_map(&mut self, key: &str) -> MapMut<'_> {
+        self.0.unkeep_on_undo(key, ContainerType::Map);
+        self.map(key)
     }
 }
 

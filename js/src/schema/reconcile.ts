@@ -109,6 +109,8 @@ class Plan {
   readonly #storedRecords: RecordIndex = new Map()
   /** Only a write that moves a record needs these. */
   #writtenRecords: RecordIndex | undefined
+  /** Whether a stored value of another type may stay in a place that a pattern selects. */
+  #hasForeignValues = false
   readonly #field: Field
   readonly #input: unknown
   readonly #scope: IdScope
@@ -135,9 +137,12 @@ class Plan {
 
   /** The rules of the shape, each as its name and its pattern. */
   get rules(): Rules {
-    const types = this.#field.varies
-      ? rulesOfValue(this.#field, this.value, this.#declared !== undefined)
-      : Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
+    const { varies = false } = this.#field
+    // A rule for all texts of a record would refuse an entry of another type.
+    const types =
+      varies || this.#hasForeignValues
+        ? rulesOfValue(this.#field, this.value, varies && this.#declared !== undefined)
+        : Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
     if (this.#declared !== undefined)
       return types.concat(declaredRules(this.#field, this.#declared, () => [this.#stored, this.value]))
     return types.concat(Array.from(this.#movablePatterns, (pattern) => ['movable', pattern]))
@@ -261,7 +266,10 @@ class Plan {
     const old = new Map<string, unknown>(Object.entries(stored ?? {}))
     for (const [key, value] of old) {
       // The app cannot have meant to delete what it does not see.
-      if (parts.at(key)?.accepts(value) !== true) setEntry(entries, key, value)
+      const field = parts.at(key)
+      if (field?.accepts(value) === true) continue
+      setEntry(entries, key, value)
+      if (field !== undefined && value !== null) this.#hasForeignValues = true
     }
     for (const [key, value] of Object.entries(input)) {
       const field = parts.at(key)

@@ -42,6 +42,8 @@ export class Ledger {
   #moves = new Map()
   /** How often each token has been written again. */
   #copies = new Map()
+  /** The users who have brought each token back with an undo or a redo. */
+  #restorers = new Map()
   #hasDifferences = false
 
   /** Notes that a user wants `after` in place of `before`. */
@@ -82,6 +84,11 @@ export class Ledger {
     addAll(user.removed, without(tokens(wanted), tokens(shown)))
   }
 
+  /** If two users undo the deletion of the same characters before they sync, those appear twice. */
+  allowDoubleUndo(user, restored) {
+    for (const token of restored) addTo(this.#restorers, token, user)
+  }
+
   /** A number that is written over a counter counts as its difference, so two users may subtract the same. */
   allowDifferences() {
     this.#hasDifferences = true
@@ -95,7 +102,8 @@ export class Ledger {
     const counts = new Map()
     for (const [token, place] of placedTokens(sight.value).filter(([token]) => isChecked(token))) {
       counts.set(token, (counts.get(token) ?? 0) + 1)
-      const allowed = Number(this.#places.has(token)) + (this.#copies.get(token) ?? 0)
+      const originals = this.#places.has(token) ? (this.#restorers.get(token)?.size ?? 1) : 0
+      const allowed = originals + (this.#copies.get(token) ?? 0)
       demand(counts.get(token) <= allowed, 'nothing is invented', () => `${token} is too often in ${show(sight)}`)
       const getDetail = () => `${token} was written at ${[...this.#places.get(token)]}, and is at ${place} in ${show(sight)}`
       demand(this.#mayBeAt(token, place), 'an edit stays on its record', getDetail)
@@ -135,7 +143,7 @@ export const holders = value => parts(value).filter(([, part]) => typeof part?.i
 export const idsIn = value => new Set(holders(value).map(([, { id }]) => id))
 
 /** How many records in a value have the id and the fields of one. */
-export function countNamesakes(value, record) {
+function countNamesakes(value, record) {
   const isAlike = other => FIELDS.every(name => VARIANTS.includes(name) || name in other === name in record)
   return holders(value).filter(([path, other]) => other.id === record.id && isRecord(path, other.id) && isAlike(other)).length
 }

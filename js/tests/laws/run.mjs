@@ -4,7 +4,7 @@ import { Doc, UndoManager } from '@sync-daemon/crdt'
 import { idOf } from '../doc/random.mjs'
 import { allowEmptyEntries, allowKeptFields, apply, parts, valueAt } from './action.mjs'
 import { App, FORMS } from './calls.mjs'
-import { checkTrash, countNamesakes, demand, holders, idsIn, isBit, isRecord, Knowledge, Ledger, route, show, tokens, without } from './ledger.mjs'
+import { checkTrash, demand, holders, idsIn, isBit, isRecord, Knowledge, Ledger, route, show, tokens, without } from './ledger.mjs'
 import { isUnion, present, typeAt, VARIANTS } from './schema.mjs'
 
 const PLAIN_DATA = 'a document is plain data'
@@ -190,7 +190,7 @@ export class Run {
     if (edit === 'paste' || from !== undefined) {
       ledger.allowMove(from === undefined ? user.clipboard.route : route(before.value, from), route(after, written))
       if (edit === 'move' && way === 'direct') return
-      const isNamed = () => countNamesakes([before.value, before.trash], value) === 1 && isRecord(from, value.id) && isRecord(written, value.id)
+      const isNamed = () => holders([before.value, before.trash]).filter(([, { id }]) => id === value.id).length === 1 && isRecord(from, value.id) && isRecord(written, value.id)
       if (!(edit === 'move' && value.id !== undefined && isNamed())) ledger.allowCopy(value)
     }
     ledger.allowReturns(before, after, written)
@@ -203,6 +203,7 @@ export class Run {
     demand(user.undo[direction]() === (wanted !== undefined), PLAIN_DATA, () => 'the number of undo steps is wrong')
     if (wanted === undefined) return
     to.push(before)
+    this.#ledger.allowDoubleUndo(user, without(tokens(user.sight().value), tokens(before)))
     user.expect(wanted, `the ${direction}`)
   }
 

@@ -82,9 +82,9 @@ impl<'a> Typed<'a> {
                 writes.iter().try_for_each(|value| leaf.write(map, key, value.clone()))?;
             }
             Typed::List(elements) if elements.is_empty() => _ = map.create_list(key),
-            Typed::List(elements) => insert_elements(&mut map.list(key), 0, elements)?,
+            Typed::List(elements) => insert_elements(&mut map.new_list(key), 0, elements)?,
             Typed::Map(inner) if inner.is_empty => inner.fill(&mut map.create_map(key))?,
-            Typed::Map(inner) => inner.fill(&mut map.map(key))?,
+            Typed::Map(inner) => inner.fill(&mut map.new_map(key))?,
             Typed::Tree(rows) if rows.is_empty() => _ = map.create_list(key),
             Typed::Tree(rows) => create_nodes(&mut map.tree(key), rows)?,
         }
