@@ -6,7 +6,7 @@ import { Expected } from '../generated/bindings.js'
 import { holdsIds } from '../ids.js'
 import type { Locator } from '../locator.js'
 import { pack } from '../packed.js'
-import type { Shape } from '../types.js'
+import type { Scalar, Shape } from '../types.js'
 import { below, type Handle } from './handle.js'
 
 /** The rules of a shape, each as its name and its pattern. */
@@ -38,18 +38,14 @@ function valueAtRisk(handle: Handle<unknown>, key: string | undefined): unknown 
   return raw.isDeclared() ? raw.get(locate(handle, key), Expected.Any) : undefined
 }
 
-/** Runs a checked write of another type over a handle's value, or that under a key. Maps in the old value go to the trash first. */
-export function writeOver(handle: Handle<unknown>, key: string | undefined, write: () => void): void {
-  const { engine } = handle
-  if (!holdsMaps(valueAtRisk(handle, key))) {
-    write()
-    engine.updated('local')
-    return
-  }
-  engine.transact(() => {
-    deleteValue(engine, locate(handle, key), [['declared']])
-    write()
-  })
+/**
+ * Writes a plain value over a handle's value, or over that under a key, if the document is declared and the old value has maps.
+ * Its records then go to the trash. Returns false if it has written nothing, because a plain write loses nothing.
+ */
+export function putOverMaps(handle: Handle<unknown>, key: string | undefined, value: Scalar): boolean {
+  if (!holdsMaps(valueAtRisk(handle, key))) return false
+  handle.engine.raw.reconcile(locate(handle, key), pack(value), pack([['declared']]))
+  return true
 }
 
 /** The shape for an untyped write. One that could destroy the records of a declared document counts as declared. */

@@ -5,7 +5,7 @@ import { checkBoolean, checkInteger, checkScalar } from '../check.js'
 import type { Engine } from '../engine.js'
 import { Expected, type Leaf } from '../generated/bindings.js'
 import type { Scalar } from '../types.js'
-import { writeOver } from './deletion.js'
+import { putOverMaps } from './deletion.js'
 import { Handle } from './handle.js'
 
 /** The type of the values that a schema allows in a container. */
@@ -157,8 +157,10 @@ export class MultiValueHandle<Entry extends Scalar | Date = Scalar> extends Coll
 
   set(value: Entry): void {
     const checked = this.type.check(value, 'value') as Scalar
-    writeOver(this, undefined, () => {
-      this.engine.raw.editLeaf(this.locator, this.leaf, checked)
+    this.engine.transact(() => {
+      // The register then takes the place of that plain value.
+      putOverMaps(this, undefined, checked)
+      this.edit(checked)
     })
   }
 

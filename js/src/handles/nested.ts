@@ -18,7 +18,7 @@ import { checkSchema, type Schema } from '../schema/schema.js'
 import { UNTYPED, type Source } from '../snapshot/snapshot.js'
 import type { Input, Scalar, Shape, Storable, Value } from '../types.js'
 import { copyToIndex, copyToKey, type CopyOptions } from './copies.js'
-import { defaultRules, deleteValue, shapeOver, writeOver } from './deletion.js'
+import { defaultRules, deleteValue, putOverMaps, shapeOver } from './deletion.js'
 import { below, Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
 import { moveToIndex, moveToKey, type Movable } from './moves.js'
@@ -91,17 +91,11 @@ export class MapHandle extends Handle<Record<string, Value>> {
     const { raw } = this.engine
     if (isScalar(value) && shape === undefined) {
       const scalar = checkScalar(value, 'value')
-      writeOver(this, checkString(key, 'key'), () => {
-        raw.mapPut(this.locator, key, scalar)
-      })
-      return
+      if (!putOverMaps(this, checkString(key, 'key'), scalar)) raw.mapPut(this.locator, key, scalar)
+    } else {
+      const [pointer, packed] = [segment(key), packValue(value, 'value')]
+      raw.mapPutValue(this.locator, pointer, packed, packShape(shapeOver(this, key, shape)))
     }
-    raw.mapPutValue(
-      this.locator,
-      segment(key),
-      packValue(value, 'value'),
-      packShape(shapeOver(this, key, shape)),
-    )
     this.engine.updated('local')
   }
 

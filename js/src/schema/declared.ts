@@ -3,14 +3,22 @@
 import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
 import { Expected } from '../generated/bindings.js'
-import { deleteValue, holdsMaps } from '../handles/deletion.js'
+import { deleteValue } from '../handles/deletion.js'
 import { below } from '../handles/handle.js'
 import type { MapHandle } from '../handles/nested.js'
 import { holdsIds, idOf } from '../ids.js'
 import type { Locator } from '../locator.js'
 import { pack } from '../packed.js'
 import { reconcile, rulesFor } from './reconcile.js'
-import { declaredRules, hasSets, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
+import {
+  declaredRules,
+  hasSets,
+  hidesMaps,
+  isRecord,
+  needsReconciling,
+  scopeOf,
+  type Field,
+} from './records.js'
 import type { Records } from './schema.js'
 import { addMembers, startsRemoveWinsSet } from './sets.js'
 
@@ -26,7 +34,7 @@ export function putDeclared(
   const locator = below(map, key)
   // Another release may have stored records where this schema has another type, so its rules cannot find them.
   let stored = map.get(key)
-  if ((!field.accepts(stored) || field.setRule !== undefined) && holdsMaps(stored)) {
+  if (hidesMaps(field, stored, input)) {
     map.delete(key)
     stored = undefined
   }

@@ -4,15 +4,15 @@ import { checkIndex, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { copyToIndex, copyToKey, type CopyOptions } from '../handles/copies.js'
-import { deleteValue, holdsMaps, writeOver } from '../handles/deletion.js'
+import { deleteValue, putOverMaps } from '../handles/deletion.js'
 import { below, Handle, segment } from '../handles/handle.js'
 import { checkFits, moveToIndex, moveToKey, type Movable } from '../handles/moves.js'
 import { MapHandle } from '../handles/nested.js'
 import { deleteElements, ListBase, TreeBase, type TreeRow } from '../handles/structure.js'
 import { Locator } from '../locator.js'
-import { pack, Packer, Tag } from '../packed.js'
+import { Packer, Tag } from '../packed.js'
 import type { Source } from '../snapshot/snapshot.js'
-import type { Value } from '../types.js'
+import type { Scalar } from '../types.js'
 import { packPart, packTyped, putPacked, readTyped } from './containers.js'
 import type { Declaration } from './declaration.js'
 import { adopt, putDeclared } from './declared.js'
@@ -20,9 +20,6 @@ import { reconcile } from './reconcile.js'
 import { declaredRules } from './records.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Records, Schema } from './schema.js'
 import { checkDepth } from './varying.js'
-
-/** The end of the address of a list element. `js/wasm/src/address.rs` describes addresses. */
-const ELEMENT_ADDRESS = /\/~#[^/]*$/
 
 /** A plain value. Of concurrent writes, the latest wins. */
 export class ValueHandle<Type> extends Handle<Type> {
@@ -39,16 +36,9 @@ export class ValueHandle<Type> extends Handle<Type> {
   }
 
   set(value: Type): void {
-    const checked = this.schema.behaviour.check(value, 'value')
-    if (ELEMENT_ADDRESS.test(this.address) && this.engine.raw.isDeclared() && holdsMaps(this.read())) {
-      // Deleting a list element would leave this handle without a place, so Rust replaces it in one step.
-      this.engine.raw.reconcile(this.locator, pack(checked as Value), pack([['declared']]))
-      this.engine.updated('local')
-      return
-    }
-    writeOver(this, undefined, () => {
-      this.engine.raw.editLeaf(this.locator, Leaf.Plain, checked)
-    })
+    const checked = this.schema.behaviour.check(value, 'value') as Scalar
+    if (!putOverMaps(this, undefined, checked)) this.engine.raw.editLeaf(this.locator, Leaf.Plain, checked)
+    this.engine.updated('local')
   }
 
   toJSON(): Type {

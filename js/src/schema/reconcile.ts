@@ -15,7 +15,7 @@ import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
-import { declaredRules, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
+import { declaredRules, hidesMaps, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
 import type { Parts, Records, Variants } from './schema.js'
 import { addMembers, startsRemoveWinsSet } from './sets.js'
 import { TrashedRecords } from './trashed.js'
@@ -51,8 +51,7 @@ export function reconcile(
       // A record that has come back from the trash has brought its own container, with the edits of others.
       const isBack = records !== undefined && isNew && parent.has(key)
       if (isBack) continue
-      if (records !== undefined && !field.accepts(parent.get(key)) && holdsMaps(parent.get(key)))
-        parent.delete(key)
+      if (records !== undefined && hidesMaps(field, parent.get(key), input)) parent.delete(key)
       if (startsRemoveWinsSet(field, parent.get(key), input)) addMembers(parent, key, input)
       else field.replace(parent, key, input)
       // Rust must count this edit as part of the write, or a drag that removes the original next would not find its copy.

@@ -1,6 +1,7 @@
 // Which parts of a schema are records, and the rules that tell Rust so.
 
-import type { Rules } from '../handles/deletion.js'
+import { isScalar } from '../check.js'
+import { holdsMaps, type Rules } from '../handles/deletion.js'
 import { segment } from '../handles/handle.js'
 import { idOf, type IdScope } from '../ids.js'
 import { partsOf } from './parts.js'
@@ -52,6 +53,12 @@ export function needsReconciling(field: Field, records: Records): boolean {
     const hasRecords = records === 'maps' ? parts?.at('*')?.accepts({}) : parts?.hasMovables
     return hasRecords === true || intent !== undefined
   })
+}
+
+/** Whether a container would replace maps that its schema does not read. The `put` of a plain value looks for those itself. */
+export function hidesMaps(field: Field, stored: unknown, input: unknown): boolean {
+  const readsMaps = field.accepts(stored) && field.setRule === undefined
+  return !readsMaps && !isScalar(input) && holdsMaps(stored)
 }
 
 /** Whether a field is a set or has one inside, whose concurrent members a replacement would lose. */
