@@ -15,7 +15,7 @@ import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
-import { declaredRules, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
+import { declaredRules, hidesMaps, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
 import type { Parts, Records, Variants } from './schema.js'
 import { addMembers, startsRemoveWinsSet } from './sets.js'
 import { TrashedRecords } from './trashed.js'
@@ -51,8 +51,7 @@ export function reconcile(
       // A record that has come back from the trash has brought its own container, with the edits of others.
       const isBack = records !== undefined && isNew && parent.has(key)
       if (isBack) continue
-      if (records !== undefined && !field.accepts(parent.get(key)) && holdsMaps(parent.get(key)))
-        parent.delete(key)
+      if (records !== undefined && hidesMaps(field, parent.get(key), input)) parent.delete(key)
       if (startsRemoveWinsSet(field, parent.get(key), input)) addMembers(parent, key, input)
       else field.replace(parent, key, input)
       // Rust must count this edit as part of the write, or a drag that removes the original next would not find its copy.
@@ -112,6 +111,8 @@ class Plan {
   readonly #storedRecords: RecordIndex = new Map()
   /** Only a write that moves a record needs these. */
   #writtenRecords: RecordIndex | undefined
+  /** Whether a stored value of another type may stay in a place that a pattern selects. */
+  #hasForeignValues = false
   readonly #field: Field
   readonly #input: unknown
   readonly #scope: IdScope
@@ -138,9 +139,12 @@ class Plan {
 
   /** The rules of the shape, each as its name and its pattern. */
   get rules(): Rules {
-    const types = this.#field.varies
-      ? rulesOfValue(this.#field, this.value, this.#declared !== undefined)
-      : Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
+    const { varies = false } = this.#field
+    // A rule for all texts of a record would refuse an entry of another type.
+    const types =
+      varies || this.#hasForeignValues
+        ? rulesOfValue(this.#field, this.value, varies && this.#declared !== undefined)
+        : Array.from(this.#types, ([pattern, rule]) => [rule, pattern])
     if (this.#declared !== undefined)
       return types.concat(declaredRules(this.#field, this.#declared, () => [this.#stored, this.value]))
     return types.concat(Array.from(this.#movablePatterns, (pattern) => ['movable', pattern]))
@@ -265,7 +269,10 @@ class Plan {
     const old = new Map<string, unknown>(Object.entries(stored ?? {}))
     for (const [key, value] of old) {
       // The app cannot have meant to delete what it does not see.
-      if (parts.at(key)?.accepts(value) !== true) setEntry(entries, key, value)
+      const field = parts.at(key)
+      if (field?.accepts(value) === true) continue
+      setEntry(entries, key, value)
+      if (field !== undefined && value !== null) this.#hasForeignValues = true
     }
     for (const [key, value] of Object.entries(input)) {
       const field = parts.at(key)
