@@ -291,7 +291,7 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             }
             place.into_text().put_marks(marks);
         }),
-        Inverse::Clear { path } => with_place(tx, &path, ids, |mut place| place.clear_for_undo()),
+        Inverse::Clear { path } => with_place(tx, &path, ids, |mut place| place.clear_for_undo(ids)),
         // A rebase repeats a write as it was made, while an undo spares what others have written.
         Inverse::Leaf(path, write) => with_place(tx, &path, ids, |mut place| match write {
             LeafWrite::Put(value) => place.put(value),

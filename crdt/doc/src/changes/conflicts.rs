@@ -406,7 +406,7 @@ impl ConflictFinder<'_> {
     }
 
     /// What an event wrote to a register, even if a concurrent write has beaten it.
-    fn beaten_value(&self, event: Dot) -> Option<Scalar> {
+    pub(in crate::changes) fn beaten_value(&self, event: Dot) -> Option<Scalar> {
         let (_, Container::Register(register)) = self.leaf_of(event)? else { return None };
         register.candidates().find(|(other, ..)| *other == event).map(|(.., value)| value.clone())
     }

@@ -187,9 +187,14 @@ impl View<'_> {
 
     /// The kind of container that an element of a list was created with.
     pub(crate) fn container_kind(&self, element: Dot) -> Option<ContainerType> {
-        match self.node()?.get(&Key::item(element, ContainerType::Present))? {
-            Container::Present(kind) => ContainerType::container(*kind.get()?),
-            _ => None,
+        let list = self.node()?;
+        if let Some(Container::Present(kind)) = list.get(&Key::item(element, ContainerType::Present)) {
+            return ContainerType::container(*kind.get()?);
         }
+        // A removed element that was concurrently moved and edited is back without its marker, and may be empty again.
+        list.moves()?.moves(element)?;
+        let types = list.types_of(&Name::Item(element));
+        let kinds = [ContainerType::Map, ContainerType::List];
+        kinds.into_iter().find(|kind| types.contains(*kind) && !types.contains(ContainerType::Register))
     }
 }

@@ -39,17 +39,14 @@ impl Existence {
         let key = place.key().clone();
         match (self, key.item_name()) {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
-            (Existence::Keep, ..) => place.set_marker(),
-            (Existence::Unkept, ..) => place.undoable(|place| Some(Inverse::Clear { path: place.path() })),
-            (Existence::Created, ..) => place.undoable(|place| {
-                let map = place.nodes().get(parent);
-                let generation = Generation::current(Some(map), key.name.as_str()?);
-                Some(Existence::Uncreated(generation).at(place.path()))
-            }),
-            (Existence::Uncreated(generation), ..) => {
-                place.at_node(parent).resume_empty_key(key.name.as_str().unwrap_or_default(), generation);
-                place.undoable(|place| Some(Existence::Created.at(place.path())));
+            (Existence::Keep, ..) if place.container().is_none() => {
+                // A redo removes the list or map again, and must not leave it behind empty.
+                place.undoable(|place| Some(Inverse::Clear { path: place.path() }));
+                place.mutate(Container::mark);
             }
+            (Existence::Unkept, ..) => place.undoable(|place| Some(Inverse::Clear { path: place.path() })),
+            (Existence::Created, ..) => place.undoable(|place| Some(Existence::Uncreated.at(place.path()))),
+            (Existence::Uncreated, ..) => place.undoable(|place| Some(Existence::Created.at(place.path()))),
             (Existence::DeleteKey(created), _) => {
                 let mut map = place.at_node(parent);
                 let key = key.name.as_str().unwrap_or_default();
@@ -205,9 +202,8 @@ impl Place<'_> {
         true
     }
 
-    /// Lets a key of this map that shows nothing continue a generation, whose value a redo is about to write again. The
-    /// redos of earlier steps may have left the key in another one.
-    fn resume_empty_key(&mut self, key: &str, generation: Generation) {
+    /// Lets a key of this map that shows nothing continue a generation, so that later redos find their paths.
+    pub(crate) fn resume_empty_key(&mut self, key: &str, generation: Generation) {
         let current = self.current_name(key);
         if !current.generation().continues(generation) && self.view().first_visible(&current).is_none() {
             self.renew(key, self.replacing(key).restoring(generation));
@@ -448,7 +444,7 @@ impl Place<'_> {
     }
 
     /// Writes the placeholder of an empty list or map at this place, unless it is there.
-    pub(super) fn set_marker(&mut self) {
+    pub(crate) fn set_marker(&mut self) {
         if self.container().is_none() {
             self.undoable(|place| {
                 // Records may be elsewhere by the time of the undo, and their list or map has to stay without them.
@@ -463,12 +459,25 @@ impl Place<'_> {
     }
 
     /// Clears the container at this place for an undo.
-    pub(crate) fn clear_for_undo(&mut self) {
+    pub(crate) fn clear_for_undo(&mut self, ids: &IdMap) {
         let is_placeholder = self.is(ContainerType::EmptyList) || self.is(ContainerType::EmptyMap);
         if is_placeholder && self.container().is_none() {
             self.undoable(|place| Some(Existence::Unkept.at(place.path())));
         }
         self.clear();
+        // The undo of a move cannot always bring a record to its home, and anywhere else it needs no placeholder to stay.
+        let nodes = self.nodes();
+        let Some(parent) = nodes.parent(self.node).filter(|_| is_placeholder) else { return };
+        let record = nodes.record_stored_at(parent, &self.key().name, self.key().ty);
+        let is_left_empty = |record: &NodeIdx| {
+            let last_move = nodes.entry_of(*record).and_then(|(placements, _)| placements.latest());
+            last_move.is_some_and(|(event, ..)| ids.is_by_undo(event))
+                && !nodes.is_trashed(*record)
+                && !nodes.view(*record).has_visible_content()
+        };
+        if let Some(record) = record.filter(is_left_empty) {
+            self.at_node(record).delete_record();
+        }
     }
 
     /// Keeps a list or map under a key of this map that is about to lose entries. An undo leaves its placeholder,

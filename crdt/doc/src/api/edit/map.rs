@@ -45,8 +45,10 @@ impl MapMut<'_> {
     }
 
     /// Writes a last-writer-wins register: of concurrent writes, the one with the later timestamp wins. Any
-    /// other value shown under the key is first [removed](Self::remove).
+    /// other value shown under the key is first [removed](Self::remove). In a declared document, a map or a list of
+    /// maps goes to the [trash](crate::Doc::trash) instead.
     pub fn put(&mut self, key: &str, value: impl Into<Scalar>) {
+        self.0.trash_replaced(key);
         self.0.child_replacing(Key::new(key, ContainerType::Register)).put(value.into());
     }
 

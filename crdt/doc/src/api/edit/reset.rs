@@ -37,9 +37,9 @@ impl Place<'_> {
             // Several users may share this event, and each of them may undo it.
             let family = Family::new(Purpose::Reversal, &self.path().to_bytes());
             let reversal = self.add_once(family, &version_of([event]), opposite);
-            // Neither of the two is the work of others, which would keep an earlier step from removing the counter.
-            for own in reversal.into_iter().chain([event]) {
-                ids.note_author(own.replica);
+            // As the work of others, it would keep an earlier step from removing the counter.
+            if let Some(reversal) = reversal {
+                ids.note_author(reversal.replica);
             }
             reversal
         } else {

@@ -41,8 +41,21 @@ pub(super) fn edit_record(tx: &mut Tx<'_>, home: &Path, edit: RecordEdit, ids: &
             }
         }
         RecordEdit::Restore(site, content) if !is_kept => restore(tx, (home, record), &site, content, ids),
-        RecordEdit::Delete if is_shown || is_kept && is_just_discarded(&place, ids) => place.delete_record(),
+        RecordEdit::Delete if is_shown || is_kept && is_just_discarded(&place, ids) => {
+            delete_again(&mut place)
+        }
         _ => {}
+    }
+}
+
+/// Deletes a record that an undo has restored. Its key is then as the undo has found it.
+fn delete_again(record: &mut Place<'_>) {
+    let slot = record.state().nodes().shown_in(record.number());
+    record.delete_record();
+    if let Some(Slot { parent, name }) = slot
+        && let Some(key) = name.as_str()
+    {
+        record.at_node(parent).resume_empty_key(key, name.generation());
     }
 }
 

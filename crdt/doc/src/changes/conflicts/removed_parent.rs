@@ -133,8 +133,13 @@ impl ConflictFinder<'_> {
         mut lost: Vec<(Dot, Scalar)>,
     ) -> Option<(Conflict, Vec<Dot>)> {
         let Some(pointer) = self.state.pointer(path) else { return self.loss_in_trash(path, removal, lost) };
-        // Derived events are nobody's edits.
-        lost.retain(|(event, _)| Purpose::of(event.replica).is_none());
+        // Derived events are nobody's edits, except for a text that an undo has restored.
+        let is_restored = |event: &Dot, value: &Scalar| {
+            Purpose::of(event.replica) == Some(Purpose::Reversal)
+                && matches!(value, Scalar::Str(_))
+                && self.state.is_declared()
+        };
+        lost.retain(|(event, value)| Purpose::of(event.replica).is_none() || is_restored(event, value));
         lost.lean_sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
         // Two additions to a number by one author are reported as one.
         let mut told: SortedSet<(ReplicaId, String)> = SortedSet::new();

@@ -138,7 +138,10 @@ impl ConflictFinder<'_> {
             let is_deletion = |event: &Dot| {
                 moves.iter().any(|(other, _, placement)| other == event && placement.is_deletion())
             };
-            lost.retain(|(event, _)| event.replica != deletion.replica && !is_deletion(event));
+            // The deleter's own work is no news to it, unless another's has beaten it there.
+            let is_news =
+                |event: &Dot| event.replica != deletion.replica || self.beaten_value(*event).is_some();
+            lost.retain(|(event, _)| is_news(event) && !is_deletion(event));
             self.state.graph().retain_unseen(deletion, &mut lost)?;
             return self.loss_in_entry(entry, deletion, lost);
         }

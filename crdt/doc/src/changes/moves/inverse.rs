@@ -205,8 +205,11 @@ impl Departures {
                 && (guests.contains(record) || nodes.is_trashed(*record))
         };
         // A record that had left before the step is none of its business, such as an earlier entry under the same key.
-        let has_left_since =
-            |record: &&NodeIdx| last_move(**record).is_none_or(|event| ids.is_since_step(state, event));
+        // A redo has the redos of earlier steps before it, which move such a record away again.
+        let has_left_since = |record: &&NodeIdx| {
+            let is_redone = direction == Direction::Redo && is_moved_by_undo(**record);
+            !is_redone && last_move(**record).is_none_or(|event| ids.is_since_step(state, event))
+        };
         // An undo removes field by field what its step has created, but a redo only deletes what is there.
         let edited = absentees.iter().chain(inner_absentees.iter().filter(|_| direction == Direction::Undo));
         // A guest also leaves with a record around it, if that is inside what is removed.

@@ -138,8 +138,8 @@ pub(crate) enum Existence {
     /// Records that a whole map was written under a key. An undo leaves all of it if others have written into it.
     /// The path is as for `Resume`.
     Created,
-    /// Records that such a map was removed again in this generation, so that its redo finds that and records `Created`.
-    Uncreated(Generation),
+    /// Records that such a map was removed again, so that its redo records `Created`.
+    Uncreated,
     /// Deletes a list element. The path leads to its tombstone.
     DeleteElement,
     /// Records that a deleted element was restored, so that a redo deletes it instead of removing it. The path

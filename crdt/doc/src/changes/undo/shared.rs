@@ -8,6 +8,7 @@ use crdt_core::internal::sorted::SortedSet;
 use super::ids::IdMap;
 use super::inverse::{Existence, Inverse};
 use crate::changes::moves::inverse::{Departures, RecordEdit};
+use crate::graph::derived::Purpose;
 use crate::state::State;
 use crate::state::authorship::is_foreign;
 use crate::state::path::{ContainerType, Key, Name, Path};
@@ -45,7 +46,9 @@ impl SharedRecords {
         }
         shared.add_discarded(step, state, ids);
         // A redo has to delete again what its undo has restored for others. What it moves away first is not in its way.
-        let is_of_others = |event| match direction {
+        let is_of_others = |event: Dot| match direction {
+            // A reset has no author, and adds nothing that could be lost.
+            _ if Purpose::of(event.replica) == Some(Purpose::Reset) => false,
             Direction::Undo => ids.is_of_others(event) && !departing.contains(event),
             Direction::Redo => is_foreign(event, ids.authors()) && !departing.contains(event),
         };

@@ -8,7 +8,7 @@ use crdt_core::{Dot, Span};
 
 use super::namesakes::Namesakes;
 use super::records::Records;
-use super::revival::{TrashIndex, is_copy_of, keep_unseen, replace_copy};
+use super::revival::{TrashIndex, is_copy_of, is_edited, keep_unseen, replace_copy};
 use crate::api::doc::new_records::NewRecord;
 use crate::api::edit::MapMut;
 use crate::reconcile::shape::Shape;
@@ -41,14 +41,15 @@ pub(super) fn replace_earlier_copies(
         // The answers of a deleted room go to the trash with it.
         let Some(original) = trash.take(state, id, &new, false) else { continue };
         // Deleting the later of two records only takes a duplicate away.
-        let is_later = copies[..=age].iter().any(|later| later.home == original);
+        let is_later = copies[..=age].iter().any(|later| original.keys().starts_with(later.home.keys()));
         if is_later || !is_untouched(state, copy, &original) {
             continue;
         }
         let mut written = Vec::new();
         state.for_each_event(&copy.home, &mut |event| written.push(event));
         let late = written.into_iter().min().and_then(|read_at| state.graph().unseen_by(read_at));
-        keep_unseen(state, &original, &mut new, &late.into_iter().flatten().collect());
+        let late = late.into_iter().flatten().filter(|span| span.replica != state.author());
+        keep_unseen(state, &original, &mut new, &late.collect());
         // Within one transaction, the app may also change what it drags, such as the status of a card.
         let is_one_action = copy.end.is_none();
         if is_one_action || state.value_of(&original).is_some_and(|stored| is_copy_of(&new, &stored)) {
@@ -71,12 +72,10 @@ pub(super) fn replace_earlier_copies(
 
 /// Whether the copy holds nothing that its plain value lacks, and this replica has edited neither record since.
 fn is_untouched(state: &State, copy: &NewRecord, original: &Path) -> bool {
-    let mut is_edited = false;
-    for home in [&copy.home, original] {
-        state.for_each_event(home, &mut |event| {
-            is_edited |= copy.end.is_some_and(|end| event.replica == end.replica && event.seq > end.seq);
-        });
-    }
+    let now = state.next_event(0).seq;
+    let since = copy.end.map(|end| Span { replica: end.replica, after: end.seq, to: now });
+    let since: DotRanges = since.into_iter().filter(|span| span.to > span.after).collect();
+    let is_edited = is_edited(state, &copy.home, &since) || is_edited(state, original, &since);
     let has_formatting = state.texts_within(&copy.home).any(|(text, _)| state.marks_of(&text).is_some());
     !is_edited && !has_formatting && !state.is_shared(&copy.home, &[state.author()])
 }

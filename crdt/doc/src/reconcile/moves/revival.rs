@@ -5,7 +5,7 @@ use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, Hlc, Span};
 
 use crate::api::edit::{Destination, ListMut, Place};
-use crate::matching::ids::{id_of, is_stored_by_id};
+use crate::matching::ids::{id_of, is_stored_by_id, other_id};
 use crate::matching::relocated::is_alike;
 use crate::state::State;
 use crate::state::nodes::{NodeIdx, View};
@@ -223,7 +223,11 @@ fn keep_late_edits(state: &State, map: &Path, new: &mut Node, late: &DotRanges) 
             continue;
         }
         match entries.get_mut(&key) {
-            Some(inner) if stored.as_map().is_some() && !inner.is_indivisible() => {
+            Some(inner)
+                if stored.as_map().is_some()
+                    && !inner.is_indivisible()
+                    && other_id(&stored, inner).is_none() =>
+            {
                 keep_late_edits(state, &field, inner, late)
             }
             given => {
@@ -262,7 +266,7 @@ fn add_new_records(kept: &mut Node, given: &Node, departed: &[Node]) {
 }
 
 /// Whether some events have written to a container, or to a record that was moved into it.
-fn is_edited(state: &State, path: &Path, events: &DotRanges) -> bool {
+pub(super) fn is_edited(state: &State, path: &Path, events: &DotRanges) -> bool {
     let spans: Vec<Span> = events.iter_ranges().collect();
     let mut is_written = state.texts_within(path).any(|(_, text)| text.touches(&spans));
     state.for_each_dot_within(path, &mut |event| is_written |= events.contains(event));

@@ -154,7 +154,11 @@ pub(crate) fn replace(map: &mut MapMut<'_>, key: &str, new: &Node) {
         _ if is_unused => new_name = Some(map.0.replace_unused_key(key)),
         _ => map.0.replace_key(key),
     }
-    let is_whole = new.is_indivisible() || matches!(new, Node::Map(_, Absent::Keep { .. }, _));
+    let is_whole = match new {
+        Node::Map(_, Absent::Keep { .. }, _) => true,
+        Node::Map(_, Absent::Known(intent), _) if !intent.is_collection => true,
+        _ => new.is_indivisible(),
+    };
     if shown.is_none() && !is_plain && is_whole {
         map.0.delete_key_on_undo(key);
     }

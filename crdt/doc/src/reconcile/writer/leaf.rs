@@ -7,7 +7,6 @@ use crdt_core::internal::sorted::SortedSet;
 use super::initial_type;
 use super::map::{reconcile_entry, shown_type};
 use crate::api::edit::{MapMut, SetMut};
-use crate::changes::undo::inverse::Existence;
 use crate::reconcile::part::Part;
 use crate::reconcile::plan::{Pair, keeps_positions};
 use crate::state::container::Container;
@@ -212,7 +211,7 @@ fn update_list(map: &mut MapMut<'_>, key: &str, ty: ContainerType, old: Option<&
 
 /// Writes the marker of an empty list, which a set or tree hides while it has content.
 pub(crate) fn show_as_list_when_empty(map: &mut MapMut<'_>, key: &str) {
-    Existence::Keep.run(map.0.child(Key::new(key, ContainerType::EmptyList)));
+    map.0.child(Key::new(key, ContainerType::EmptyList)).set_marker();
 }
 
 /// Returns whether a member was removed.

@@ -9,6 +9,8 @@ pub(super) type Path = Vec<String>;
 pub(super) enum Way {
     /// The call that is meant for this one edit, such as `move_value`.
     Direct,
+    /// `put` of a plain string, which has no shape.
+    Handle,
     /// Reconciles the value that is so many keys below the root.
     Reconcile(usize),
     /// Updates the value that is so many keys below the root.

@@ -62,6 +62,7 @@ impl App {
         }
         let tx = &mut open.edit(doc);
         match &action.edit {
+            Edit::Set(Value::String(string)) if action.way == Way::Handle => put(tx, &action.path, string)?,
             Edit::Set(_) => tx.put_value_with(&path, &self.typed(value), &shape)?,
             Edit::Cut => tx.delete_value_with(&path, &shape)?,
             Edit::Move(from) => tx.move_value(&pointer(from), &path)?,
@@ -74,6 +75,23 @@ impl App {
     fn typed<'v>(&self, value: &'v Value) -> Typed<'v> {
         Typed { value, has_structs: self.has_structs }
     }
+}
+
+/// Writes a plain string through the handle of its map.
+fn put(map: &mut MapMut<'_>, path: &[String], string: &str) -> Result<(), Failure> {
+    match path {
+        [key] => map.put(key, string),
+        [key, index, rest @ ..] if index.parse::<usize>().is_ok() => {
+            let mut list = map.list(key);
+            match list.map(index.parse()?).filter(|_| !rest.is_empty()) {
+                Some(mut element) => put(&mut element, rest, string)?,
+                None => return Err("the element is missing".into()),
+            }
+        }
+        [key, rest @ ..] => put(&mut map.map(key), rest, string)?,
+        [] => return Err("the path is empty".into()),
+    }
+    Ok(())
 }
 
 /// Presents the objects of a value to serde as structs, if the app has those.

@@ -104,7 +104,11 @@ impl<'a> Chooser<'a> {
             // Another release of the app has a string in this field.
             _ => {
                 let (path, _) = self.part(|ty, _| matches!(ty, Type::List(_) | Type::Keyed(_)))?;
-                (path, Edit::Set(self.fresh.character()))
+                let edit = Edit::Set(self.fresh.character());
+                if self.random.one_in(2) {
+                    return Some(Action { path, edit, way: Way::Handle });
+                }
+                (path, edit)
             }
         };
         let mut action = self.by_any_way(path, edit);

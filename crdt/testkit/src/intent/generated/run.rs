@@ -268,7 +268,7 @@ impl Run {
         let sight = self.users[index].sight();
         for (path, part) in parts(&sight.value) {
             let Some(ty) = self.script.schema.at(&path) else { continue };
-            require(fits(ty, part), Law::NothingIsInvented, || {
+            require(fits(ty, part, self.script.has_structs), Law::NothingIsInvented, || {
                 format!("nobody wrote {part} at {path:?} in {sight}")
             })?;
         }
@@ -359,7 +359,7 @@ impl User {
 }
 
 /// Whether an app can have written a value at a place of this type. Its parts are checked by themselves.
-fn fits(ty: &Type, value: &Value) -> bool {
+fn fits(ty: &Type, value: &Value, has_structs: bool) -> bool {
     match ty {
         Type::Plain | Type::Text => value.is_string(),
         Type::Counter => value.is_i64(),
@@ -367,9 +367,12 @@ fn fits(ty: &Type, value: &Value) -> bool {
         // Another release may have a string here.
         Type::List(_) => value.is_array() || value.is_string(),
         Type::Keyed(_) => value.is_object() || value.is_string(),
-        Type::Optional(object) => value.is_null() || fits(object, value),
+        Type::Optional(object) => value.is_null() || fits(object, value, has_structs),
+        // A document cannot tell such an object from a collection, whose entries come and go by themselves.
+        Type::Object { id: None, .. } if !has_structs => value.is_object(),
         Type::Object { id, fields } => {
-            let is_needed = |name: &&str| !VARIANTS.contains(name) || value["kind"] == *name;
+            // The undo of another user may remove the field of a variant, which the app then reports as unreadable.
+            let is_needed = |name: &&str| !VARIANTS.contains(name);
             let mut names = fields.iter().map(|(name, _)| *name).filter(is_needed).chain(id.map(|_| "id"));
             names.all(|name| value.get(name).is_some())
         }

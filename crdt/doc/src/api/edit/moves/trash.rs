@@ -115,7 +115,7 @@ impl MapMut<'_> {
         parent.check_move(record).map_err(|_| MoveError::NoOrigin)?;
         let key = origin.name.as_str();
         let occupant = key.and_then(|key| parent.view().entry_value(key));
-        if !matches!(occupant, None | Some(Value::Scalar(Scalar::Null))) {
+        if !matches!(occupant, None | Some(Value::Scalar(Scalar::Null))) || parent.would_hide_value() {
             return Err(MoveError::NoOrigin);
         }
         parent.at_node(record).lift();
@@ -175,14 +175,30 @@ impl Place<'_> {
     }
 
     /// Moves the value under a key of this map to the trash, if the document is declared and the value is or holds a map.
-    /// A move or a copy has no shape that would say more about its records.
+    /// A handle has no shape that would say more about its records.
     pub(crate) fn trash_replaced(&mut self, key: &str) {
-        if !self.state().is_declared() || !self.view().entry_value(key).is_some_and(|value| has_map(&value)) {
+        if !self.state().is_declared() {
             return;
         }
-        if let Some(home) = self.state().shown_path(&self.path(), &Name::from(key)).filter(Path::is_movable) {
+        let Some(shown) = self.view().shown(&Name::from(key)).filter(|shown| shown.ty.nests()) else {
+            return;
+        };
+        let home = self.state().stored_path(&self.path(), shown);
+        let holds_map = || self.state().value_of(&home).is_some_and(|value| has_map(&value));
+        if home.is_movable() && holds_map() {
             self.at(&home).trash();
         }
+    }
+
+    /// Whether this list or map, or one around it, is gone and has left its key to a value of another type.
+    fn would_hide_value(&self) -> bool {
+        let nodes = self.nodes();
+        nodes.upwards_in_record(self.node).any(|(node, parent)| {
+            let Key { name, ty } = nodes.key(node);
+            let shown = nodes.view(parent).shown(name).filter(|shown| shown.ty != *ty);
+            let value = shown.and(name.as_str()).and_then(|key| nodes.view(parent).entry_value(key));
+            value.is_some_and(|value| value != Scalar::Null.into())
+        })
     }
 
     /// Moves this container to the trash.

@@ -93,8 +93,8 @@ pub(crate) fn family_of_declaration() -> Family {
 impl State {
     /// Whether an app has written to the document with a [declared](crate::Shape::declared) shape.
     pub(crate) fn is_declared(&self) -> bool {
-        let family = Some(family_of_declaration());
-        Purpose::InitialType.ids_in(self.version()).any(|id| Family::of(id, Purpose::InitialType) == family)
+        let is_declaration = |id| Family::of(id, Purpose::InitialType) == Some(family_of_declaration());
+        Purpose::InitialType.ids_in(self.version()).any(is_declaration)
     }
 
     /// Whether the container at a path is a record in the trash, or a part of one.

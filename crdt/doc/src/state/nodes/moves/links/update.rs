@@ -123,7 +123,9 @@ impl Nodes {
             if matches!(ty, ContainerType::EmptyList | ContainerType::EmptyMap) {
                 // A placeholder matters only as the witness of its own container, and not to all that is inside that.
                 let mut named = self.table.get(parent).children_in(Bounds::Named(name));
-                if named.any(|other| links.records.contains_key(&other.number)) {
+                // If it is all that a key has, it also decides whether that key is vacant.
+                let is_alone = !self.table.get(parent).types_of(name).has_several();
+                if is_alone || named.any(|other| links.records.contains_key(&other.number)) {
                     links.wake(parent, name);
                 }
             } else {
