@@ -25,3 +25,16 @@ fn the_laws_of_intent_hold_for_moves() {
     }
     assert_eq!(violations, 0);
 }
+
+/// `SEEDS` and `FIRST_SEED` choose other ones.
+#[test]
+fn the_three_laws_hold_for_generated_schemas() {
+    let number =
+        |name: &str, default: u64| std::env::var(name).map_or(default, |number| number.parse().unwrap());
+    let first = number("FIRST_SEED", 0);
+    for seed in first..first + 10 * number("SEEDS", 30) {
+        if let Err(violation) = intent::check_schemas(seed) {
+            panic!("seed {seed}: {violation}");
+        }
+    }
+}

@@ -73,7 +73,9 @@ export function hasSets(field: Field): boolean {
 export function declaredRules(field: Field, records: Records, getValues: () => readonly unknown[]): Rules {
   const rules: Rules = []
   const movables = new Set<string>()
-  for (const [{ isMovable, intent }, pattern] of fieldsIn(field, field.varies ? getValues() : [])) {
+  const names = new Set<string>()
+  for (const [{ isMovable, intent, parts }, pattern] of fieldsIn(field, field.varies ? getValues() : [])) {
+    for (const { keys } of parts?.variants?.all ?? (parts ? [parts] : [])) for (const key of keys) names.add(key)
     // Several variants may have the same pattern.
     if (isMovable && !movables.has(pattern)) {
       movables.add(pattern)
@@ -83,5 +85,7 @@ export function declaredRules(field: Field, records: Records, getValues: () => r
   }
   // A declared shape without a movable pattern takes all maps for records, which is wrong if the schema has its own elsewhere.
   if (records === 'maps' || movables.size > 0) rules.push(['declared'])
+  // A new record that leaves out one of these fields is no copy of a deleted one that has it.
+  for (const name of names) rules.push(['knows', '', name])
   return [...rules, ['placed']]
 }

@@ -31,7 +31,7 @@ export function drawSchema(random) {
     }
     for (const name of ['a', 'b'].slice(0, random.below(3))) fields[name] = drawField(random, objects)
     if (random.below(4) === 0) Object.assign(fields, { x: TEXT, y: PLAIN, z: drawField(random, objects) })
-    objects.push({ kind: 'object', hasId: random.below(4) > 0, fields })
+    objects.push({ kind: 'object', hasId: random.below(4) > 0, number: objects.length, fields })
   }
   const names = ['c', 'd', 'e', 'f'].slice(0, 2 + random.below(3))
   return { kind: 'object', hasId: false, fields: Object.fromEntries(names.map(name => [name, drawField(random, objects)])) }
@@ -59,6 +59,8 @@ export function typeAt(root, path) {
 
 /** Makes values that nobody has written yet: each string is a new character, and each number a new bit. */
 export class Fresh {
+  /** Records with one id and mostly the same fields count as one type, and these types are all that alike. */
+  keepsTypesApart = false
   #characters = 0
   #bits = 0
   #ids = 0
@@ -98,7 +100,7 @@ export class Fresh {
   }
 
   #object(type) {
-    const object = type.hasId ? { id: this.name() } : {}
+    const object = type.hasId ? { id: this.keepsTypesApart ? `${type.number}${this.name()}` : this.name() } : {}
     if (isUnion(type)) object.kind = this.random.pick(VARIANTS)
     for (const [name, field] of Object.entries(type.fields)) {
       const value = VARIANTS.includes(name) && name !== object.kind ? undefined : this.value(field)

@@ -23,6 +23,7 @@ export function checkSeed(seed, setTime) {
   const schema = drawSchema(random)
   const mode = random.pick(MODES)
   const users = mode.isDeclared ? random.pick([1, 2, 2, 3]) : 1
+  fresh.keepsTypesApart = users > 1
   const script = { schema, mode, users, start: fresh.value(schema), isInitial: random.below(3) === 0, steps: [] }
 
   const violation = violationOf(() => drawAndPlay(script, random, fresh, setTime))

@@ -83,6 +83,7 @@ pub(crate) fn unpack_shape(rules: &[u8]) -> Result<Option<Shape>> {
         let shape = shape.unwrap_or_default();
         Ok(Some(match rule {
             "declared" => shape.declared(),
+            "knows" => shape.knowing(field),
             // The patterns of a schema start at the value, even if they select nothing in it.
             "placed" => shape.at(""),
             name => {

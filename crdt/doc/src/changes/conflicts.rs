@@ -411,6 +411,12 @@ impl ConflictFinder<'_> {
         register.candidates().find(|(other, ..)| *other == event).map(|(.., value)| value.clone())
     }
 
+    /// The write that a register shows in place of that of an event.
+    pub(in crate::changes) fn victor_over(&self, event: Dot) -> Option<Dot> {
+        let (_, Container::Register(register)) = self.leaf_of(event)? else { return None };
+        register.latest().map(|(victor, ..)| victor).filter(|victor| *victor != event)
+    }
+
     /// What an event wrote, as far as it is shown.
     fn shown_of(&self, event: Dot) -> Option<(Path, Scalar)> {
         let (path, container) = self.leaf_of(event)?;

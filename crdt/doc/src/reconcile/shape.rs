@@ -45,6 +45,8 @@ pub struct Shape {
     is_declared: bool,
     /// Whether `movable` has selected the records, although perhaps none below the part that this shape is for.
     selects_records: bool,
+    /// The names of the fields that the app has, if a binding has told them.
+    known_fields: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -66,7 +68,13 @@ enum Holder {
 impl Shape {
     /// A shape without rules: every string, number and boolean is a plain value.
     pub const fn new() -> Self {
-        Shape { rules: Vec::new(), is_placed: false, is_declared: false, selects_records: false }
+        Shape {
+            rules: Vec::new(),
+            is_placed: false,
+            is_declared: false,
+            selects_records: false,
+            known_fields: Vec::new(),
+        }
     }
 
     /// Turns on moves and the [trash](crate::Doc::trash), and turns off the guessing of [templates](Self::template) and
@@ -189,7 +197,19 @@ impl Shape {
 
     pub(super) fn below(&self, keys: &[String]) -> Shape {
         let rules = self.rules.iter().flat_map(|selection| selection.at(keys)).collect();
-        Shape { rules, is_placed: true, ..*self }
+        Shape { rules, is_placed: true, known_fields: self.known_fields.clone(), ..*self }
+    }
+
+    /// Says that the app has a field with this name, so that it would not leave that out of a copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn knowing(mut self, field: &str) -> Shape {
+        self.known_fields.push(field.to_owned());
+        self
+    }
+
+    pub(super) fn knows(&self, field: &str) -> bool {
+        self.known_fields.iter().any(|known| known == field)
     }
 
     /// The error that writing `value` with this shape gives, under a key or as an element of a list.

@@ -48,7 +48,10 @@ impl MapMut<'_> {
     /// other value shown under the key is first [removed](Self::remove). In a declared document, a map or a list of
     /// maps goes to the [trash](crate::Doc::trash) instead.
     pub fn put(&mut self, key: &str, value: impl Into<Scalar>) {
-        self.0.trash_replaced(key);
+        if self.0.trash_replaced(key) {
+            // The record is still stored under the key, so its successor needs another generation of that.
+            self.0.replace_key(key);
+        }
         self.0.child_replacing(Key::new(key, ContainerType::Register)).put(value.into());
     }
 

@@ -123,9 +123,14 @@ impl Place<'_> {
     pub(crate) fn keep_parent(&mut self) {
         self.enable_moves();
         let Some(Slot { parent, .. }) = self.nodes().shown_in(self.node) else { return };
-        let is_under_key = parent != NodeIdx::ROOT && self.nodes().key(parent).item_name().is_none();
-        if is_under_key && !self.nodes().is_away(parent) {
-            self.at_node(parent).keep();
+        self.at_node(parent).keep_under_key();
+    }
+
+    /// Keeps this map or list while it is empty. The root, list elements and guests need nothing for that.
+    fn keep_under_key(&mut self) {
+        let is_under_key = self.node != NodeIdx::ROOT && self.key().item_name().is_none();
+        if is_under_key && !self.nodes().is_away(self.node) {
+            self.keep();
         }
     }
 

@@ -49,7 +49,9 @@ impl Place<'_> {
         } else {
             self.run_all(field.missing_content(self.state()), ids);
         }
-        if let Some(Inverse::All(content)) = Inverse::restore(self.state(), &path) {
+        // A text that another user has moved away lives there again, and a copy here would double it.
+        let has_left = self.nodes().is_away(self.node);
+        if !has_left && let Some(Inverse::All(content)) = Inverse::restore(self.state(), &path) {
             match element {
                 Some(element) => self.move_to_new_element(element, content, ids),
                 None => self.move_to_new_generation(content, ids),

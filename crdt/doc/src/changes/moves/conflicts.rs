@@ -142,23 +142,29 @@ impl ConflictFinder<'_> {
             let is_news =
                 |event: &Dot| event.replica != deletion.replica || self.beaten_value(*event).is_some();
             lost.retain(|(event, _)| is_news(event) && !is_deletion(event));
-            self.state.graph().retain_unseen(deletion, &mut lost)?;
+            // The deleter may have seen a value, and not the write that has beaten it.
+            let graph = self.state.graph();
+            let is_beaten_unseen =
+                |event: Dot| self.victor_over(event).is_some_and(|victor| !graph.saw(deletion, victor));
+            let mut beaten: Vec<_> = lost.extract_if(.., |(event, _)| is_beaten_unseen(*event)).collect();
+            graph.retain_unseen(deletion, &mut lost)?;
+            lost.append(&mut beaten);
             return self.loss_in_entry(entry, deletion, lost);
         }
 
         // Nobody has deleted this record, but all its places are gone. The conflict is the only way to its content.
-        if self.state.is_declared()
-            && nodes.is_live_record(record)
-            && let Some(((event, ..), value)) = moves.first().zip(nodes.view(record).value())
-        {
-            lost.push((*event, as_scalar(value)));
+        let (_, liveness) = nodes.entry_of(record)?;
+        let mut last_move = moves.first().map(|(event, ..)| *event);
+        if self.state.is_declared() && nodes.is_live_record(record) {
+            // A record that has been restored to its home has no move left.
+            last_move = last_move.or(liveness.latest().map(|(event, ..)| event));
+            lost.extend(last_move.zip(nodes.view(record).value().map(as_scalar)));
         }
 
-        let (_, liveness) = nodes.entry_of(record)?;
         let deletion = liveness.candidates().find(|(.., liveness)| **liveness == Liveness::Deleted);
         let deletion = deletion.map(|(event, ..)| event).or_else(|| self.deletion_on(&home));
         // A record that is in the trash of a tree, or nested too deeply, is hidden by its own move.
-        let cause = deletion.or(moves.first().map(|(event, ..)| *event))?;
+        let cause = deletion.or(last_move)?;
         self.loss(&Path::default(), None, cause, lost)
     }
 

@@ -199,10 +199,9 @@ impl Departures {
         let is_moved_by_undo = |record: NodeIdx| last_move(record).is_some_and(|event| ids.is_by_undo(event));
         // An undo cannot always give a record its old slot, but one that it has brought back is a part of the value again.
         let is_back = |record: &NodeIdx| {
-            let is_stored_here = absentees.contains(record) || inner_absentees.contains(record);
-            is_stored_here
-                && is_moved_by_undo(*record)
+            is_moved_by_undo(*record)
                 && (guests.contains(record) || nodes.is_trashed(*record))
+                && is_below(&nodes.path(*record), parent, name)
         };
         // A record that had left before the step is none of its business, such as an earlier entry under the same key.
         // A redo has the redos of earlier steps before it, which move such a record away again.
@@ -221,4 +220,11 @@ impl Departures {
         let mut records = guests.iter().chain(edited.filter(has_left_since));
         records.any(|record| !departs(*record) && nodes.shown_in(*record).is_some() && !is_back(record))
     }
+}
+
+/// Whether a path leads to a name in a container or below it, in any generation of the keys on the way.
+fn is_below(path: &Path, parent: &Path, name: &Name) -> bool {
+    let mut names = path.keys().iter().map(|key| key.name.without_generation());
+    let mut way = parent.keys().iter().map(|key| &key.name).chain([name]);
+    way.all(|step| names.next() == Some(step.without_generation()))
 }

@@ -100,7 +100,7 @@ pub(super) fn is_copy_of(copy: &Node, stored: &Value) -> bool {
     }
 }
 
-fn is_empty(node: &Node) -> bool {
+pub(super) fn is_empty(node: &Node) -> bool {
     match node {
         Node::Scalar(scalar, _) => scalar.is_blank(),
         Node::List(elements, _) => elements.is_empty(),

@@ -35,6 +35,8 @@ pub(super) struct Run {
     app: App,
     users: Vec<User>,
     ledger: Ledger,
+    /// Emptying the trash cannot be undone, so the undo of another user may then leave a field without its value.
+    was_emptied: bool,
     now: u64,
 }
 
@@ -72,7 +74,7 @@ impl Run {
             user.expect(&script.start, "the start")?;
             users.push(user);
         }
-        Ok(Run { script, app, users, ledger, now: 1_000 })
+        Ok(Run { script, app, users, ledger, was_emptied: false, now: 1_000 })
     }
 
     /// What a user chooses the next action from.
@@ -98,6 +100,7 @@ impl Run {
                 user.expect(&before.value, "emptying the trash")?;
                 // Emptying cannot be undone, so the steps that need the trash are void.
                 user.forget_steps();
+                self.was_emptied = true;
             }
         }
 
@@ -268,9 +271,11 @@ impl Run {
         let sight = self.users[index].sight();
         for (path, part) in parts(&sight.value) {
             let Some(ty) = self.script.schema.at(&path) else { continue };
-            require(fits(ty, part, self.script.has_structs), Law::NothingIsInvented, || {
-                format!("nobody wrote {part} at {path:?} in {sight}")
-            })?;
+            require(
+                fits(ty, part, self.script.has_structs) || self.was_emptied && part.is_object(),
+                Law::NothingIsInvented,
+                || format!("nobody wrote {part} at {path:?} in {sight}"),
+            )?;
         }
         self.ledger.check(&self.users[index].knowledge, &sight)
     }

@@ -6,7 +6,7 @@ use crate::api::doc::Doc;
 use crate::api::edit::{Destination, ListMut, MapMut, Place};
 use crate::api::read::container_id::ContainerId;
 use crate::state::nodes::{NodeIdx, Nodes, View};
-use crate::state::path::{ContainerType, Key, Path};
+use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::state::pointers::Found;
 use crate::value::pointer::{keys_of, point, point_at};
 use crate::value::{Scalar, Value};
@@ -234,7 +234,11 @@ impl Place<'_> {
         if !self.shows_at(record, &destination) {
             self.at_node(record).keep_parent();
             self.at_node(record).lift();
-            if let Destination::Key(key) = destination {
+            if let Destination::Key(key) = destination
+                && self.view().shown(&Name::from(key)).is_some()
+            {
+                // The map loses an entry, and has to stay even if a concurrent move takes the new one too.
+                self.keep_under_key();
                 self.trash_replaced(key);
             }
             self.put_record(record, destination);

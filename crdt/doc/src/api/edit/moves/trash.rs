@@ -176,18 +176,21 @@ impl Place<'_> {
 
     /// Moves the value under a key of this map to the trash, if the document is declared and the value is or holds a map.
     /// A handle has no shape that would say more about its records.
-    pub(crate) fn trash_replaced(&mut self, key: &str) {
+    /// Returns whether it did.
+    pub(crate) fn trash_replaced(&mut self, key: &str) -> bool {
         if !self.state().is_declared() {
-            return;
+            return false;
         }
         let Some(shown) = self.view().shown(&Name::from(key)).filter(|shown| shown.ty.nests()) else {
-            return;
+            return false;
         };
         let home = self.state().stored_path(&self.path(), shown);
         let holds_map = || self.state().value_of(&home).is_some_and(|value| has_map(&value));
-        if home.is_movable() && holds_map() {
+        let belongs_in_trash = home.is_movable() && holds_map();
+        if belongs_in_trash {
             self.at(&home).trash();
         }
+        belongs_in_trash
     }
 
     /// Whether this list or map, or one around it, is gone and has left its key to a value of another type.
@@ -242,9 +245,8 @@ impl Place<'_> {
         });
         self.end_move();
         // A list may have lost its last record while it was in the trash, and needs a placeholder at its home.
-        let is_under_key = !self.nodes().is_away(self.node) && self.key().item_name().is_none();
-        if is_under_key && !self.view().has_visible_content() {
-            self.keep();
+        if !self.view().has_visible_content() {
+            self.keep_under_key();
         }
     }
 
