@@ -190,3 +190,14 @@ describe('the id of a record', () => {
     assert.deepEqual(lastDone({ todo: [{ id: 'a', pin: 1 }], done: [] }, written), { id: 'a' })
   })
 })
+
+test('an answer that leaves out a field is no copy of a deleted one that has it', () => {
+  const Answer = s.object({ id: s.string(), question: s.string(), result: s.string() })
+  const doc = new Doc()
+  const report = doc.as(s.declared(s.object({ attic: s.list(Answer), kitchen: s.list(Answer) })))
+  report.at('attic').push({ id: 'alarm', question: 'Does it work?', result: 'pass' })
+  report.at('kitchen').push({ id: 'alarm', question: 'Does it work?' })
+  report.at('attic').delete(0)
+  assert.equal(report.at('kitchen').get(0).result, '')
+  assert.equal(doc.trash.list().length, 1)
+})

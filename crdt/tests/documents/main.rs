@@ -40,6 +40,7 @@ mod patches;
 mod pattern_typos;
 mod reconcile;
 mod removal;
+mod repeated_ids;
 mod replacement;
 mod rich_text;
 mod schema;

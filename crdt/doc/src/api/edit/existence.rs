@@ -227,6 +227,8 @@ impl Place<'_> {
         let name = self.nodes().view(map).current_name(self.key().name.as_str()?);
         self.touch_generation();
         self.retract(event);
+        // A redo has to leave the other's record alone.
+        self.undoable(|place| Some(Existence::Created.at(place.path())));
         Some((self.nodes().path(map), name))
     }
 

@@ -77,7 +77,9 @@ impl Place<'_> {
     fn pin_reverted(&mut self) {
         // Pinning one of them can displace another until that is pinned too.
         let mut pins = Vec::new();
-        for record in self.nodes().reverted_records() {
+        let mut reverted = self.nodes().reverted_records();
+        reverted.retain(|record| !self.nodes().is_stand_in(*record));
+        for record in reverted {
             let slot = self.at_node(record).resolved_slot();
             pins.push((record, slot.unwrap_or_else(|| self.nodes().home_of(record))));
         }
@@ -108,6 +110,12 @@ impl Place<'_> {
                 witness => self.write_liveness(Liveness::Attached(witness)),
             }
         }
+        self.step_aside();
+    }
+
+    /// Lifts this record without writing anything, until it is [released](Self::release).
+    pub(crate) fn step_aside(&mut self) {
+        let record = self.node;
         self.nodes_mut().set_lifted(record, true);
         self.settle_links();
     }
@@ -163,10 +171,8 @@ impl Place<'_> {
 
     /// Makes this deleted or new container a lifted record, whose home does not matter.
     pub(crate) fn lift_from_nowhere(&mut self) {
-        let record = self.node;
         self.write_liveness(Liveness::Detached(Witness::None));
-        self.nodes_mut().set_lifted(record, true);
-        self.settle_links();
+        self.step_aside();
     }
 
     /// Says that this record exists as it is now, whatever has become of its home.

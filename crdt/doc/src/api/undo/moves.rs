@@ -140,14 +140,27 @@ fn is_deleted_by_others(place: &Place<'_>, record: NodeIdx, ids: &IdMap) -> bool
 fn has_room(parent: &Place<'_>, record: NodeIdx, site: &Site, ids: &IdMap) -> bool {
     let value = site.name.as_str().and_then(|key| parent.view().entry_value(key));
     // The user has approved of a rebased move, which may replace a value like any other.
-    let is_free = ids.is_rebase() || matches!(value, None | Some(Value::Scalar(Scalar::Null)));
+    let is_free = ids.is_rebase()
+        || matches!(value, None | Some(Value::Scalar(Scalar::Null)))
+        || squatter(parent, site).is_some();
     let may_be_in_trash = site.is_in_trash || is_just_discarded(parent, ids);
     let is_in_trash = may_be_in_trash && parent.state().is_in_trash(&parent.path());
     is_free && if is_in_trash { !parent.is_inside(record) } else { parent.check_move(record).is_ok() }
 }
 
+/// The record that the key of a site shows only because it has been vacant.
+fn squatter(parent: &Place<'_>, site: &Site) -> Option<NodeIdx> {
+    let nodes = parent.state().nodes();
+    let guest = nodes.guest(parent.number(), &parent.view().current_name(site.name.as_str()?))?;
+    nodes.has_taken_vacant_key(guest).then_some(guest)
+}
+
 /// Puts a lifted record at a site. It takes its old slot if it still has that, because earlier steps refer to it.
 fn put(parent: &mut Place<'_>, record: NodeIdx, site: &Site, ids: &mut IdMap) {
+    // Replacing that record would delete it. Once the step ends, it is where it was before the key became vacant.
+    if let Some(squatter) = squatter(parent, site) {
+        parent.at_node(squatter).step_aside();
+    }
     let nodes = parent.state().nodes();
     let name = match &site.name {
         Name::Item(placeholder) => Name::Item(ids.character(*placeholder)),

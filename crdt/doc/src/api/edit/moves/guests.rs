@@ -44,7 +44,9 @@ impl Place<'_> {
     fn reclaim_key(&mut self, key: &str, ty: ContainerType) {
         let nodes = self.nodes();
         let name = self.current_name(key);
-        let is_vacant_slot = nodes.is_reserved(self.node, &name) && nodes.guest(self.node, &name).is_none();
+        // An undo may have restored a value in the slot that a record has left.
+        let is_vacant_slot =
+            nodes.is_reserved(self.node, &name) && self.view().first_visible(&name).is_none();
         if is_vacant_slot || nodes.record_stored_at(self.node, &name, ty).is_some() {
             // All replicas choose the same one, so what they create there merges, as under a new key.
             self.renew(key, Generation::greatest(Some(self.node()), key).deleted());
@@ -100,12 +102,13 @@ impl Place<'_> {
     /// Deletes the guests below this place, which is about to be cleared.
     pub(in crate::api::edit) fn evict_all(&mut self) {
         let below = self.nodes().records_below(self.node);
+        // The guests go first. Those of a hidden resident would otherwise fall back to their homes, where an undo shows them.
+        for guest in below.guests {
+            self.at_node(guest).delete_record();
+        }
         // These would escape to another of their slots once their homes are gone.
         for resident in below.residents {
             self.at_node(resident).forget_moves();
-        }
-        for guest in below.guests {
-            self.at_node(guest).delete_record();
         }
     }
 

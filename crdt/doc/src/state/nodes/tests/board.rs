@@ -9,7 +9,7 @@ const COLUMNS: [&str; 2] = ["todo", "done"];
 const NOTES: [&str; 4] = ["", "buy milk", "buy oat milk\ncall Ada\n", "call Ada\nbring a tent\n"];
 
 /// How a session writes its board. Moves change the format of a document, so some sessions do without them.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Style {
     Plain,
     Movable,

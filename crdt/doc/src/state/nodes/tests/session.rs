@@ -27,6 +27,7 @@ pub(super) fn run(seed: u64, log: &mut dyn FnMut(String)) {
         replicas.push(Replica::new(Doc::new(ReplicaId::from_u128(author as u128)), &mut dice));
     }
     let style = dice.pick(&[Style::Plain, Style::Movable, Style::Declared]);
+    log(format!("style {style:?}"));
     let editor = Editor { dice, type_changes, has_trees, keys };
     let mut session = Session { replicas, editor, style, excerpts: Vec::new(), now: 1_000, log };
     for step in 0..steps {

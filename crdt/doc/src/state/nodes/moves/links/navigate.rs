@@ -51,6 +51,23 @@ impl Nodes {
         self.is_live_record(node) && first.is_some_and(|choice| self.is_usable(node, &choice.slot))
     }
 
+    /// Whether a record has lost all its places, and is shown under a key only because that is vacant.
+    pub(crate) fn has_taken_vacant_key(&self, node: NodeIdx) -> bool {
+        self.record(node).is_some_and(|record| {
+            matches!(record.resolved, Location::Slot(_)) && record.chosen >= record.choices.len()
+        })
+    }
+
+    /// Whether such a record stands in for another, which has left the key by its latest move. An undo of that move needs
+    /// the key back.
+    pub(crate) fn is_stand_in(&self, node: NodeIdx) -> bool {
+        let (Some(links), Some(record)) = (&self.links, self.record(node)) else { return false };
+        let Location::Slot(slot) = &record.resolved else { return false };
+        let has_left =
+            |other: NodeIdx| links.records[&other].choices.get(1).is_some_and(|left| left.slot == *slot);
+        self.has_taken_vacant_key(node) && links.reserved.at(slot.parent, &slot.name).any(has_left)
+    }
+
     pub(crate) fn is_record(&self, node: NodeIdx) -> bool {
         self.record(node).is_some()
     }
