@@ -44,6 +44,10 @@ impl Place<'_> {
     fn reclaim_key(&mut self, key: &str, ty: ContainerType) {
         let nodes = self.nodes();
         let name = self.current_name(key);
+        // A record that has taken the vacant key is what the user sees there, and so what the edit is meant for.
+        if nodes.guest(self.node, &name).is_some_and(|guest| nodes.key(guest).ty == ty) {
+            return;
+        }
         // An undo may have restored a value in the slot that a record has left.
         let is_vacant_slot =
             nodes.is_reserved(self.node, &name) && self.view().first_visible(&name).is_none();

@@ -119,13 +119,24 @@ impl<'a> Probe<'a> {
     pub(super) fn vacant_key(&mut self, old: &Slot) -> Option<Slot> {
         let map = self.table.get(old.parent);
         let slot = Slot { parent: old.parent, name: View::of(map).current_name(old.name.as_str()?) };
-        let is_destination =
-            |record| self.links.records[&record].choices.first().is_some_and(|first| first.slot == slot);
         let is_vacant = slot != *old
             && slot.name.generation().is_replacement()
             && map.types_of(&slot.name).is_empty()
-            && !self.links.reserved.at(slot.parent, &slot.name).any(is_destination);
+            && !self.is_destination(&slot);
         (is_vacant && self.is_undeleted(slot.parent)).then_some(slot)
+    }
+
+    /// Whether the latest move of some record leads to a slot. A record that was deleted concurrently keeps its moves,
+    /// but will never come.
+    fn is_destination(&mut self, slot: &Slot) -> bool {
+        let links = self.links;
+        for record in links.reserved.at(slot.parent, &slot.name) {
+            let latest = links.records[&record].choices.first();
+            if latest.is_some_and(|latest| latest.slot == *slot) && self.exists(record) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether a record would be visible in a slot, which may be its home.
