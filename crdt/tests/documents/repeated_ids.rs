@@ -1,6 +1,6 @@
 //! Records with one id under different parents stay apart.
 
-use crdt::doc::{Shape, UndoManager, UndoOptions};
+use crdt::doc::{Rule, Shape, UndoManager, UndoOptions};
 use crdt::{Doc, ReplicaId};
 use serde_json::{Value as Json, json};
 
@@ -108,4 +108,67 @@ fn a_removed_element_that_returns_without_content_is_no_null() {
     .unwrap();
     bob.merge(&ada).unwrap();
     assert_eq!(json!(bob.get("/list")), json!([7, {}]));
+}
+
+#[test]
+fn a_room_that_is_filled_step_by_step_takes_no_answer_of_a_deleted_room() {
+    for written in [answer("fail"), answer("pass"), json!({"id": "alarm"})] {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        add(&mut doc, 1, "/rooms", &room("attic", "fail"));
+        delete(&mut doc, 2, "/rooms/0");
+        add(&mut doc, 3, "/rooms", &json!({"id": "cellar", "answers": []}));
+        add(&mut doc, 4, "/rooms/0/answers", &written);
+        assert_eq!(json!(doc.get("/rooms/0/answers")), json!([written]));
+        assert_eq!(trash(&doc), json!([room("attic", "fail")]));
+    }
+}
+
+#[test]
+fn a_changed_record_comes_back_in_another_list_only_if_its_id_is_unique() {
+    let random = "0b1f7c52-6f0e-4c1d-9a53-2d8e4b7a9c10";
+    let movable = shape().movable("/*/*");
+    let cases = [
+        ("alarm", shape(), "/attic/-", true),
+        ("alarm", shape(), "/cellar/-", false),
+        (random, shape(), "/cellar/-", true),
+        ("alarm", movable, "/cellar/-", true),
+    ];
+    for (id, shape, path, comes_back) in cases {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        add(&mut doc, 1, "/attic", &json!({"id": id, "result": "fail"}));
+        delete(&mut doc, 2, "/attic/0");
+        let written = json!({"id": id, "result": "pass"});
+        doc.transact(3_000, |tx| tx.insert_value_with(path, &written, &shape)).unwrap();
+        assert_eq!(json!(doc.get(&path.replace('-', "0"))), written);
+        assert_eq!(doc.trash().is_empty(), comes_back, "{id} at {path}");
+    }
+}
+
+#[test]
+fn two_new_rooms_with_the_same_questions_are_no_conflict() {
+    let [mut office, mut field] = [1, 2].map(|id| Doc::new(ReplicaId::from_u128(id)));
+    add(&mut office, 1, "/rooms", &room("attic", "open"));
+    add(&mut field, 1, "/rooms", &room("cellar", "open"));
+    office.merge(&field).unwrap();
+    assert_eq!(office.conflicts(), []);
+
+    // Within one room, the id of a question still names one answer.
+    field.merge(&office).unwrap();
+    for doc in [&mut office, &mut field] {
+        add(doc, 2, "/rooms/0/answers", &json!({"id": "stove", "result": "pass"}));
+    }
+    office.merge(&field).unwrap();
+    assert_eq!(Vec::from_iter(office.conflicts().iter().map(|conflict| conflict.rule)), [Rule::SameId]);
+}
+
+#[test]
+fn a_capture_timeout_of_zero_joins_no_steps() {
+    let mut doc = Doc::new(ReplicaId::from_u128(1));
+    let mut options = UndoOptions::default();
+    options.capture_timeout_ms = 0;
+    let mut undo = UndoManager::new(&mut doc, options);
+    add(&mut doc, 1, "/rooms", &room("attic", "open"));
+    add(&mut doc, 1, "/rooms", &room("cellar", "open"));
+    undo.undo(&mut doc, 2_000);
+    assert_eq!(json!(doc.get("/rooms")), json!([room("attic", "open")]));
 }

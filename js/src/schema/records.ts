@@ -75,7 +75,10 @@ export function declaredRules(field: Field, records: Records, getValues: () => r
   const movables = new Set<string>()
   const names = new Set<string>()
   for (const [{ isMovable, intent, parts }, pattern] of fieldsIn(field, field.varies ? getValues() : [])) {
-    for (const { keys } of parts?.variants?.all ?? (parts ? [parts] : [])) for (const key of keys) names.add(key)
+    for (const { keys, at } of parts?.variants?.all ?? (parts ? [parts] : [])) {
+      // A container that no rule names is written in a later step, so Rust does not find it in the value.
+      for (const key of keys) if (at(key)?.hasNoRule !== true) names.add(key)
+    }
     // Several variants may have the same pattern.
     if (isMovable && !movables.has(pattern)) {
       movables.add(pattern)

@@ -45,7 +45,7 @@ use inverse::{Inverse, Inverses};
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct UndoOptions {
-    /// Transactions within this many milliseconds of each other form one step. 500 by default.
+    /// Transactions within this many milliseconds of each other form one step. 500 by default. With 0, each is a step.
     pub capture_timeout_ms: u64,
     /// Which local origins are tracked; all if this is `None`, the default.
     pub tracked_origins: Option<Vec<String>>,
@@ -109,7 +109,9 @@ impl UndoOptions {
 
     /// Whether a new edit belongs to the same step.
     fn joins(&self, step: &Step, now_ms: u64) -> bool {
-        step.draft_event.is_none() && now_ms.saturating_sub(step.last_ms) <= self.capture_timeout_ms
+        // Two quick transactions may have the same time, which must not join them if the app wants no joining.
+        let may_join = self.capture_timeout_ms > 0 && step.draft_event.is_none();
+        may_join && now_ms.saturating_sub(step.last_ms) <= self.capture_timeout_ms
     }
 }
 

@@ -62,6 +62,16 @@ pub fn record_id<'f, 'v>(
     read_id(fields, |field| entries.get(field), |id| id.as_scalar())
 }
 
+/// The least length of a key that is taken for a random id.
+const MIN_RANDOM_KEY: usize = 20;
+
+/// Whether a key looks like a UUID or another id that no second replica would choose.
+pub(crate) fn is_random(key: &str) -> bool {
+    key.len() >= MIN_RANDOM_KEY
+        && key.bytes().any(|byte| byte.is_ascii_digit())
+        && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_')
+}
+
 /// The attributes in which editors keep the id of a block.
 pub(crate) const BLOCK_ID_ATTRIBUTES: [&str; 6] = ["id", "uid", "uuid", "blockId", "block_id", "data-id"];
 

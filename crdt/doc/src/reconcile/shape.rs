@@ -176,7 +176,7 @@ impl Shape {
     /// refuse the document.
     #[must_use]
     pub fn movable(self, pattern: &str) -> Self {
-        Shape { selects_records: true, ..self }.rule(pattern, Rule::Movable)
+        self.rule(pattern, Rule::Movable)
     }
 
     /// The rules for the part at a path, with patterns that start there. With it, one shape can describe a whole
@@ -234,6 +234,7 @@ impl Shape {
     pub fn rule(mut self, pattern: &str, rule: Rule) -> Self {
         let mut pattern = keys_of(pattern);
         pattern.dedup_by(|a, b| a == "**" && b == "**");
+        self.selects_records |= rule == Rule::Movable;
         // The other rules have to know which lists are sets.
         let index = if matches!(rule, Rule::Set) { 0 } else { self.rules.len() };
         self.rules

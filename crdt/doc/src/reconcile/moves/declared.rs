@@ -16,7 +16,7 @@ use super::drag::replace_earlier_copies;
 use super::namesakes::Namesakes;
 use super::records::{NewRecord, Records};
 use super::relocation;
-use super::revival::{TrashIndex, keep_unseen, replace_copy, unseen_by_cut};
+use super::revival::{TrashIndex, is_cut, keep_unseen, replace_copy, unseen_by_cut, was_beside};
 use crate::api::edit::MapMut;
 use crate::matching::ids::other_id;
 use crate::matching::relocated::{Found, Gone};
@@ -181,8 +181,16 @@ struct Write {
     start: Dot,
     /// The new records and stubs.
     created: Vec<NewRecord>,
-    /// For each stub, the home of the record in the trash, and the value that it is to get.
-    returning: Vec<(Keys, Path, Node)>,
+    returning: Vec<Returning>,
+}
+
+/// A written record whose id is in the trash.
+struct Returning {
+    /// The keys of its stub.
+    keys: Keys,
+    /// The home of the record in the trash, or `None` once that has turned out to be another record.
+    original: Option<Path>,
+    value: Node,
 }
 
 impl Write {
@@ -246,14 +254,32 @@ impl Write {
                     Absent::Delete,
                     MapKind::Record,
                 );
-                self.returning.push((keys.clone(), home, replace(record, stub)));
+                let value = replace(record, stub);
+                self.returning.push(Returning { keys: keys.clone(), original: Some(home), value });
             }
             self.created.push(NewRecord { keys, is_part });
         }
     }
 
+    /// Whether a written record is the deleted one with its id. That takes the stub, because only it tells the new parent.
+    ///
+    /// An id names one record within its list or map. Under another parent it may be the id of the same question in
+    /// another room, unless the app has said that such records move, or has written just what it had cut.
+    fn is_same_record(&self, map: &MapMut<'_>, returning: &Returning, original: &Path) -> bool {
+        let state = map.0.state();
+        self.records.is_unique_in_document(&returning.value.to_value())
+            || self.home(map, &returning.keys).is_some_and(|stub| was_beside(state, original, &stub))
+            || is_cut(state, original, &returning.value, self.records.shape())
+    }
+
     /// Returns the keys of the records that have come back.
     fn finish(mut self, map: &mut MapMut<'_>, old: Option<&Value>) -> Result<Vec<Keys>, ValueError> {
+        let mut returning = std::mem::take(&mut self.returning);
+        for record in &mut returning {
+            let original = record.original.take();
+            record.original = original.filter(|original| self.is_same_record(map, record, original));
+        }
+
         let mut homes = Vec::new();
         let mut outermost: Option<&Keys> = None;
         for NewRecord { keys, is_part } in &self.created {
@@ -264,7 +290,7 @@ impl Write {
                 && replaced.and_then(Value::as_scalar).is_none()
             {
                 // A stub is nothing that a user would want back.
-                if self.returning.iter().all(|(stub, ..)| stub != keys) {
+                if returning.iter().all(|record| record.keys != *keys || record.original.is_none()) {
                     map.0.at(&home).trash_on_undo();
                 }
                 outermost = Some(keys);
@@ -276,15 +302,18 @@ impl Write {
         }
 
         // A returning record may shift the indices of the other stubs.
-        let returning = std::mem::take(&mut self.returning);
-        let stubs: Vec<_> = returning.iter().map(|(inner, ..)| self.home(map, inner)).collect();
+        let stubs: Vec<_> = returning.iter().map(|record| self.home(map, &record.keys)).collect();
         let mut returned = Vec::new();
-        for ((inner, original, mut value), stub) in returning.into_iter().zip(stubs) {
-            let Some(stub) = stub else { continue };
-            let state = map.0.state();
-            keep_unseen(state, &original, &mut value, &unseen_by_cut(state, &original));
-            // If the record cannot go there, the stub gets its value.
-            let home = if replace_copy(&mut map.0, &stub, &original).is_some() { original } else { stub };
+        for (Returning { keys: inner, original, mut value }, stub) in returning.into_iter().zip(stubs) {
+            // If no record comes back, or it cannot go there, the stub gets the value.
+            let Some(mut home) = stub else { continue };
+            if let Some(original) = original {
+                let state = map.0.state();
+                keep_unseen(state, &original, &mut value, &unseen_by_cut(state, &original));
+                if replace_copy(&mut map.0, &home, &original).is_some() {
+                    home = original;
+                }
+            }
             let mut record = MapMut(map.0.at(&home));
             let stored = record.value();
             write(

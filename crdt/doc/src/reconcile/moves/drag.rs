@@ -8,14 +8,13 @@ use crdt_core::{Dot, Span};
 
 use super::namesakes::Namesakes;
 use super::records::Records;
-use super::revival::{TrashIndex, is_copy_of, is_edited, is_empty, keep_unseen, replace_copy};
+use super::revival::{TrashIndex, is_copy_of, is_edited, keep_unseen, replace_copy, would_gain_fields};
 use crate::api::doc::new_records::NewRecord;
 use crate::api::edit::MapMut;
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::state::State;
 use crate::state::path::Path;
-use crate::value::Value;
 use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
 
@@ -71,23 +70,6 @@ pub(super) fn replace_earlier_copies(
         }
     }
     Ok(())
-}
-
-/// Whether the original has fields that the app would have copied, so that the two are different records.
-fn would_gain_fields(copy: &Node, original: &Value, shape: &Shape) -> bool {
-    match (copy, original) {
-        (Node::Map(entries, ..), Value::Map(stored)) => {
-            stored.iter().any(|(key, stored)| match entries.get(key) {
-                Some(entry) => would_gain_fields(entry, stored, shape),
-                // An object with nothing but its id is no copy of anything.
-                None => (shape.knows(key) || entries.len() == 1) && !is_empty(&Node::of_value(stored)),
-            })
-        }
-        (Node::List(elements, _), Value::List(stored)) => {
-            elements.iter().zip(stored).any(|(element, stored)| would_gain_fields(element, stored, shape))
-        }
-        _ => false,
-    }
 }
 
 /// Whether the copy holds nothing that its plain value lacks, and this replica has edited neither record since.

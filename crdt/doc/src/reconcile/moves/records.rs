@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 
 use super::namesakes::Namesakes;
-use crate::matching::ids::{IdScope, is_stored_by_id, record_id};
+use crate::matching::ids::{IdScope, is_random, is_stored_by_id, record_id};
 use crate::matching::relocated::{Found, Gone, Search, holds_loosely, is_opaque};
 use crate::reconcile::shape::Shape;
 use crate::state::State;
@@ -63,6 +63,12 @@ impl Records {
         }
         // The key of a list, such as the article of an order line, may also occur in other lists.
         record_id(record, IdScope::Document.fields())
+    }
+
+    /// Whether no other record can have the id of this one: the app has said that it moves, or the id is random.
+    pub(super) fn is_unique_in_document(&self, record: &Value) -> bool {
+        let id = self.id(record).and_then(|(_, id)| id.as_str());
+        self.shape.has_movable_patterns() || id.is_some_and(is_random)
     }
 
     /// `record` is the part at these keys, if that has an id.

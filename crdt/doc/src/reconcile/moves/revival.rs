@@ -7,6 +7,7 @@ use crdt_core::{Dot, Hlc, Span};
 use crate::api::edit::{Destination, ListMut, Place};
 use crate::matching::ids::{id_of, is_stored_by_id, other_id};
 use crate::matching::relocated::is_alike;
+use crate::reconcile::shape::Shape;
 use crate::state::State;
 use crate::state::nodes::{NodeIdx, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
@@ -81,6 +82,45 @@ impl TrashIndex {
     }
 }
 
+/// Whether a record was deleted from the list or map that shows `stub`.
+pub(super) fn was_beside(state: &State, deleted: &Path, stub: &Path) -> bool {
+    let nodes = state.nodes();
+    let old_parent = nodes.number_at(deleted).map(|record| nodes.origin_of(record).0.parent);
+    let new_parent = nodes.number_at(stub).and_then(|stub| nodes.shown_in(stub)).map(|slot| slot.parent);
+    old_parent.is_some() && old_parent == new_parent
+}
+
+/// Whether a record was deleted on its own, and `new` repeats what an app would have read from it before that.
+pub(super) fn is_cut(state: &State, home: &Path, new: &Node, shape: &Shape) -> bool {
+    let nodes = state.nodes();
+    let is_on_its_own = nodes.number_at(home).is_some_and(|record| nodes.deletion_of(record).is_some());
+    let Some(stored) = state.value_of(home).filter(|_| is_on_its_own) else { return false };
+    let mut copy = new.clone();
+    keep_unseen(state, home, &mut copy, &unseen_by_cut(state, home));
+    // A field that the paste adds contradicts nothing.
+    if let (Node::Map(entries, ..), Value::Map(stored)) = (&mut copy, &stored) {
+        entries.retain(|key, _| stored.contains_key(key));
+    }
+    is_copy_of(&copy, &stored) && !would_gain_fields(&copy, &stored, shape)
+}
+
+/// Whether the original has fields that the app would have copied, so that the two are different records.
+pub(super) fn would_gain_fields(copy: &Node, original: &Value, shape: &Shape) -> bool {
+    match (copy, original) {
+        (Node::Map(entries, ..), Value::Map(stored)) => {
+            stored.iter().any(|(key, stored)| match entries.get(key) {
+                Some(entry) => would_gain_fields(entry, stored, shape),
+                // An object with nothing but its id is no copy of anything.
+                None => (shape.knows(key) || entries.len() == 1) && !is_empty(&Node::of_value(stored)),
+            })
+        }
+        (Node::List(elements, _), Value::List(stored)) => {
+            elements.iter().zip(stored).any(|(element, stored)| would_gain_fields(element, stored, shape))
+        }
+        _ => false,
+    }
+}
+
 /// Whether an app can have read `copy` from `stored`. It adds empty values for the fields that the document lacks.
 pub(super) fn is_copy_of(copy: &Node, stored: &Value) -> bool {
     match (copy, stored) {
@@ -100,7 +140,7 @@ pub(super) fn is_copy_of(copy: &Node, stored: &Value) -> bool {
     }
 }
 
-pub(super) fn is_empty(node: &Node) -> bool {
+fn is_empty(node: &Node) -> bool {
     match node {
         Node::Scalar(scalar, _) => scalar.is_blank(),
         Node::List(elements, _) => elements.is_empty(),

@@ -8,6 +8,7 @@
 use super::map::{shown_type, write_entry};
 use super::{empty, leaf, list, template};
 use crate::api::edit::MapMut;
+use crate::matching::ids::is_random;
 use crate::matching::ids::{first_id_field, id_of};
 use crate::reconcile::defaults::{adds_up, as_plain, is_struct};
 use crate::reconcile::plan::Pair;
@@ -99,7 +100,7 @@ fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node, within: Within) {
             for (key, new) in entries {
                 let within = Within {
                     is_struct: within.is_struct || is_struct,
-                    is_template: (within.is_template || has_templates) && !template::is_random(key),
+                    is_template: (within.is_template || has_templates) && !is_random(key),
                     ..within
                 };
                 let mut inner = handle(&mut inner, absent.is_default(key, new));

@@ -7,6 +7,7 @@
 
 use super::{create, leaf, list, template, text, tree, variant};
 use crate::api::edit::{ListMut, MapMut, Place};
+use crate::matching::ids::is_random;
 use crate::reconcile::part::Part;
 use crate::reconcile::plan::{ListPlan, MapPlan, Pair, TreePlan};
 use crate::state::path::{ContainerType, Key, Name};
@@ -54,7 +55,7 @@ fn apply(map: &mut MapMut<'_>, plan: MapPlan<'_>) {
         let mut map = create::handle(map, absent.is_default(key, new));
         match create::write_default(&mut map, key, absent) {
             Some(default) => write_entry(&mut map, key, Pair::Guessed(Some(&default), new)),
-            None => write_changed(&mut map, key, pair, has_templates && !template::is_random(key)),
+            None => write_changed(&mut map, key, pair, has_templates && !is_random(key)),
         }
     }
 }

@@ -20,9 +20,6 @@ const MAX_ADDED: usize = 32;
 /// The most writers that guessed templates and defaults add to a document.
 const MAX_WRITERS: usize = 2_000;
 
-/// The least length of a key that is taken for a random id.
-const MIN_RANDOM_KEY: usize = 20;
-
 /// Whether the entries that a write adds to a map of `old_len` entries may be templates.
 pub(super) fn is_expected_in(map: &MapMut<'_>, old_len: usize, new: &Entries, absent: &Absent) -> bool {
     let is_collection = match absent {
@@ -34,13 +31,6 @@ pub(super) fn is_expected_in(map: &MapMut<'_>, old_len: usize, new: &Entries, ab
     let mut kinds = new.values().map(discriminant);
     let first = kinds.next();
     is_collection && new.len() <= old_len + MAX_ADDED && kinds.all(|kind| Some(kind) == first)
-}
-
-/// Whether a key looks like a UUID or another id that no second replica would choose.
-pub(super) fn is_random(key: &str) -> bool {
-    key.len() >= MIN_RANDOM_KEY
-        && key.bytes().any(|byte| byte.is_ascii_digit())
-        && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_')
 }
 
 /// Whether equal content may be taken for a template. A list of numbers holds amounts, and two equal ones both count.
