@@ -47,7 +47,8 @@ pub use crdt_doc::{
 #[cfg(feature = "serde")]
 #[doc(inline)]
 pub use crdt_doc::{
-    ElementMatch, Excerpt, Shape, ValueError, ValueErrorKind, match_elements, match_elements_by,
+    ElementMatch, Excerpt, Overlap, Shape, Unfit, ValueError, ValueErrorKind, match_elements,
+    match_elements_by,
 };
 #[cfg(feature = "sync")]
 #[doc(inline)]

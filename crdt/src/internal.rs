@@ -8,8 +8,8 @@ pub use crdt_doc::internal::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumbe
 #[cfg(feature = "serde")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{
-    IdScope, Passage, ShapeRule, UNASSIGNED_IDS, block_id, diff_lines, is_other_record, match_passages,
-    record_id,
+    IdScope, Passage, Reading, ShapeRule, UNASSIGNED_IDS, ValueReader, block_id, diff_lines, is_other_record,
+    match_passages, merge_readings, record_id,
 };
 #[cfg(feature = "json")]
 #[doc(no_inline)]

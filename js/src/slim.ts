@@ -32,6 +32,7 @@ export {
   TypedTreeHandle,
   ValueHandle,
 } from './schema/handles.js'
+export type { Overlap, Saved } from './schema/changes.js'
 export * as schema from './schema/index.js'
 export type { ListSchema, ObjectSchema, OptionalSchema, RecordSchema, TreeSchema } from './schema/nested.js'
 export type { HandleOf, Infer, InitOf, PlainSchema, Schema } from './schema/schema.js'

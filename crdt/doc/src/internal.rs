@@ -9,6 +9,9 @@ pub use crate::encoding::stored::is_compact;
 pub use crate::graph::derived::Purpose as DerivedPurpose;
 #[doc(no_inline)]
 pub use crate::hosting::*;
+#[cfg(feature = "serde")]
+#[doc(no_inline)]
+pub use crate::reconcile::{Reader as ValueReader, Reading, merge_readings};
 #[doc(no_inline)]
 pub use crate::state::nodes::{NodeNumber, ShownNode};
 #[doc(no_inline)]

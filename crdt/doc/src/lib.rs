@@ -69,10 +69,10 @@ pub use matching::elements::{ElementMatch, match_elements, match_elements_by};
 pub use matching::text::diff_text;
 pub use merge::buffer::{BufferError, Delivery, DeltaBuffer};
 #[cfg(feature = "serde")]
-pub use reconcile::{Excerpt, Shape};
+pub use reconcile::{Excerpt, Overlap, Shape};
 pub use state::marks::Expand;
 #[cfg(feature = "serde")]
-pub use value::convert::{ValueError, ValueErrorKind};
+pub use value::convert::{Unfit, ValueError, ValueErrorKind};
 #[cfg(feature = "proptest")]
 pub use value::strategy;
 pub use value::{Scalar, Value};

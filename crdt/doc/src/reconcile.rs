@@ -20,6 +20,7 @@
 //! | `shape` | `Shape`, which names the texts, counters, flags, sets and list keys in a value |
 //! | `part` | the content of an excerpt |
 //! | `defaults`, `unknown_members`, `changes` | how `update` separates the user's changes from what reading has added |
+//! | `form` | how a form merges with the edits that have arrived while it was open |
 //! | `plan`, `writer` | the two steps |
 //! | `pointer`, `write` | how a path is followed, and what is checked at its end |
 //! | `moves` | records that have changed their places |
@@ -29,6 +30,7 @@
 mod calls;
 mod changes;
 mod defaults;
+mod form;
 mod initial;
 mod moves;
 mod part;
@@ -40,4 +42,7 @@ mod write;
 mod writer;
 
 pub use calls::restore::Excerpt;
+pub use calls::untyped::{Reading, merge_readings};
+pub use form::Overlap;
+pub use moves::unread::Reader;
 pub use shape::Shape;

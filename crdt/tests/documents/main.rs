@@ -39,6 +39,7 @@ mod one_id_two_documents;
 mod patches;
 mod pattern_typos;
 mod reconcile;
+mod releases;
 mod removal;
 mod repeated_ids;
 mod replacement;

@@ -12,13 +12,18 @@ import { below, type Handle } from './handle.js'
 /** The rules of a shape, each as its name and its pattern. */
 export type Rules = string[][]
 
+/** Tells Rust what a schema reads from a stored value, so that a dragged record keeps the rest. The result is packed. */
+export interface SchemaReader {
+  read(stored: unknown): Uint8Array
+}
+
 /** The rules for a handle that has none: in a declared document, every deleted map goes to the trash. */
 export function defaultRules(engine: Engine): Rules | undefined {
   return engine.raw.isDeclared() ? [['declared']] : undefined
 }
 
-export function deleteValue(engine: Engine, value: Locator, rules: Rules): void {
-  engine.raw.deleteValue(value, pack(rules))
+export function deleteValue(engine: Engine, value: Locator, rules: Rules, reader?: SchemaReader): void {
+  engine.raw.deleteValue(value, pack(rules), reader)
   engine.updated('local')
 }
 

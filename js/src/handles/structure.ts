@@ -5,7 +5,7 @@ import type { Nested } from '../generated/bindings.js'
 import { Locator } from '../locator.js'
 import type { Cursor, Value } from '../types.js'
 import { cursorAt, positionOf, type Neighbour } from './cursors.js'
-import { defaultRules, deleteValue, type Rules } from './deletion.js'
+import { defaultRules, deleteValue, type Rules, type SchemaReader } from './deletion.js'
 import { Handle } from './handle.js'
 
 export abstract class ListBase<Element> extends Handle<Element[]> implements Iterable<Element> {
@@ -61,12 +61,13 @@ export function deleteElements(
   index: number,
   count: number,
   rules: Rules | undefined,
+  reader?: SchemaReader,
 ): void {
   // A range beyond the end is refused below, before anything is deleted.
   if (rules !== undefined && index + count <= list.length) {
     list.engine.transact(() => {
       for (let left = count; left > 0; left--)
-        deleteValue(list.engine, new Locator(list.elementAddress(index)), rules)
+        deleteValue(list.engine, new Locator(list.elementAddress(index)), rules, reader)
     })
     return
   }

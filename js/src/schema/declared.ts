@@ -9,6 +9,7 @@ import type { MapHandle } from '../handles/nested.js'
 import { holdsIds, idOf } from '../ids.js'
 import type { Locator } from '../locator.js'
 import { pack } from '../packed.js'
+import { readerOf } from './changes.js'
 import { reconcile, rulesFor } from './reconcile.js'
 import {
   declaredRules,
@@ -47,6 +48,7 @@ export function putDeclared(
       engine,
       locator,
       declaredRules(field, records, () => [stored]),
+      readerOf(field),
     )
 
   if (isOther && field.intent === undefined) {
@@ -67,5 +69,5 @@ export function putDeclared(
 export function adopt(engine: Engine, locator: Locator, field: Field, records: Records): void {
   const created: unknown = engine.raw.get(locator, Expected.Any)
   if (isRecord(field, created, records) || needsReconciling(field, records))
-    engine.raw.adopt(locator, pack(rulesFor(field, created, records)))
+    engine.raw.adopt(locator, pack(rulesFor(field, created, records)), readerOf(field))
 }

@@ -1,6 +1,6 @@
 // The handles that a schema gives for plain values, maps, lists and trees. The other containers have their usual ones.
 
-import { checkIndex, checkString } from '../check.js'
+import { checkIndex, checkString, isPlainObject } from '../check.js'
 import type { Engine } from '../engine.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { copyToIndex, copyToKey, type CopyOptions } from '../handles/copies.js'
@@ -13,6 +13,7 @@ import { Locator } from '../locator.js'
 import { Packer, Tag } from '../packed.js'
 import type { Source } from '../snapshot/snapshot.js'
 import type { Scalar } from '../types.js'
+import { readerOf, type Saved } from './changes.js'
 import { packPart, packTyped, putPacked, readTyped } from './containers.js'
 import type { Declaration } from './declaration.js'
 import { adopt, putDeclared } from './declared.js'
@@ -69,6 +70,22 @@ function withMoves<Result>(handle: TypedContainer, { behaviour }: Schema, edit: 
     engine.raw.enableMoves(locator, kind === 'list' ? Nested.List : Nested.Map)
     return edit()
   })
+}
+
+function reconcileHandle(
+  handle: TypedContainer & Handle<unknown>,
+  { behaviour }: Schema,
+  value: unknown,
+  name: string,
+  options: unknown,
+): Saved | undefined {
+  checkDepth(handle, 0, behaviour, value, name)
+  const input = behaviour.check(value, name)
+  // A subscriber or a state setter may pass a second argument of its own.
+  const hasBase = isPlainObject(options) && Object.hasOwn(options, 'base')
+  const base = hasBase ? behaviour.check(options.base, 'options.base') : undefined
+  const overlaps = reconcile(handle.engine, handle.locator, behaviour, input, handle.records, base)
+  return hasBase ? { overlaps } : undefined
 }
 
 export type Fields = Readonly<Record<string, Schema>>
@@ -138,12 +155,13 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
 
   /**
    * Changes the content to this object. Only the differences become edits, and movable records move to their new places. Keys
-   * that the schema does not know stay.
+   * that the schema does not know stay, and so do values that it cannot read.
    */
-  reconcile(value: ObjectInit<Of>): void {
-    const { behaviour } = this.schema
-    checkDepth(this, 0, behaviour, value, 'value')
-    reconcile(this.engine, this.locator, behaviour, behaviour.check(value, 'value'), this.records)
+  reconcile(value: ObjectInit<Of>): void
+  /** Saves a form. `base` is what the form has read, and the edits that have arrived since then stay. */
+  reconcile(value: ObjectInit<Of>, options: { base: ObjectInit<Of> }): Saved
+  reconcile(value: ObjectInit<Of>, options?: { base: ObjectInit<Of> }): Saved | undefined {
+    return reconcileHandle(this, this.schema, value, 'value', options)
   }
 
   /** Like `MapHandle.moveHere`, for a container with the schema of this key. */
@@ -173,7 +191,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
         return
       }
       const rules = declaredRules(behaviour, this.records, () => [this.untyped.get(key)])
-      deleteValue(this.engine, below(this, key), rules)
+      deleteValue(this.engine, below(this, key), rules, readerOf(behaviour))
     })
   }
 
@@ -340,15 +358,17 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
       }
       const length = Math.min(count, this.length - index)
       const getElements = () => Array.from({ length }, (_, offset) => this.readElement(index + offset))
-      deleteElements(this, index, count, declaredRules(this.element.behaviour, this.records, getElements))
+      const { behaviour } = this.element
+      deleteElements(this, index, count, declaredRules(behaviour, this.records, getElements), readerOf(behaviour))
     })
   }
 
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
-  reconcile(values: readonly InitOf<Element>[]): void {
-    const { behaviour } = this.schema
-    checkDepth(this, 0, behaviour, values, 'values')
-    reconcile(this.engine, this.locator, behaviour, behaviour.check(values, 'values'), this.records)
+  reconcile(values: readonly InitOf<Element>[]): void
+  /** Saves a form. `base` is what the form has read, and the edits that have arrived since then stay. */
+  reconcile(values: readonly InitOf<Element>[], options: { base: readonly InitOf<Element>[] }): Saved
+  reconcile(values: readonly InitOf<Element>[], options?: { base: readonly InitOf<Element>[] }): Saved | undefined {
+    return reconcileHandle(this, this.schema, values, 'values', options)
   }
 
   /** Like `ListHandle.moveHere`, for a container with the schema of the elements. */

@@ -172,6 +172,7 @@ function collection<Entry extends Scalar | Date, Typed>(
     check: (input, name) => checkElements(behaviour, input, name),
     open,
     setRule: SET_RULES.get(leaf),
+    isLog: leaf === Leaf.Log,
     hasNoRule: leaf === Leaf.Log || leaf === Leaf.MultiValue,
     addRules: (input, pattern, rules) => {
       // A shape cannot name a remove-wins set, which continues from the plain list.

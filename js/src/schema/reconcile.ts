@@ -1,9 +1,9 @@
 // Changes a typed map or list to a new value with few edits.
 //
-// Rust finds the edits and the moves, but it knows no schema. It gets the value as it is to be stored: with the keys that the
-// schema does not know, and with the stored form of each field that reads the same as before.
+// Rust first carries the app's changes over to the stored value, and then finds the edits and the moves that lead there. It knows no
+// schema, so a plan in between names the containers, and takes out those that no rule of a shape can create.
 
-import { isPlainObject } from '../check.js'
+import { isPlainObject, isScalar } from '../check.js'
 import type { Engine } from '../engine.js'
 import { isEqual } from '../equal.js'
 import { Expected } from '../generated/bindings.js'
@@ -14,11 +14,11 @@ import { idOf, scopeOfLists, type IdScope } from '../ids.js'
 import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
+import { applyChanges, readerOf, readingOf, type Overlap } from './changes.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
-import { declaredRules, hidesMaps, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
+import { canHold, declaredRules, hidesMaps, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
 import type { Parts, Records, Variants } from './schema.js'
 import { addMembers, startsRemoveWinsSet } from './sets.js'
-import { TrashedRecords } from './trashed.js'
 import { noteVariants, type VariantChange } from './variant-notes.js'
 import { rulesOfValue } from './varying.js'
 
@@ -30,20 +30,24 @@ type RecordIndex = Map<Parts | undefined, Map<string, unknown[]>>
 /** A declared shape that takes nothing inside the value for a record, not even the rows of a tree. */
 const NO_RECORDS_INSIDE: Rules = [['movable', ''], ['declared'], ['placed']]
 
-/** Writes checked input to a map or list. */
+/** Writes checked input to a map or list. `base` is the checked value from which a form has started. */
 export function reconcile(
   engine: Engine,
   locator: Locator,
   field: Field,
   input: unknown,
   records?: Records,
-): void {
+  base?: unknown,
+): Overlap[] {
   const { raw } = engine
-  const trashed = records === undefined ? undefined : new TrashedRecords(engine, scopeOf(records))
-  const plan = new Plan(field, input, raw.get(locator, Expected.Any), records, trashed)
+  const stored: unknown = raw.get(locator, Expected.Any)
+  const { value, overlaps } = applyChanges(field, stored, input, base, records !== undefined)
+  // A form that has changed nothing leaves a missing value, or one of another type, as it is.
+  if (base !== undefined && !field.accepts(value)) return overlaps
+  const plan = new Plan(field, value, stored, records)
   engine.transact(() => {
     if (records !== undefined && !raw.isDeclared()) raw.declare(locator)
-    raw.reconcile(locator, pack(plan.value as Value), pack(plan.rules))
+    raw.reconcile(locator, pack(plan.value as Value), pack(plan.rules), readerOf(field))
     const top = raw.pointer(locator) ?? ''
     for (const change of plan.variantChanges) noteVariants(engine, top, change)
     for (const { map, key, field, input, isNew } of plan.replacements) {
@@ -59,6 +63,7 @@ export function reconcile(
         raw.adopt(new Locator(parent.address + segment(key)), pack(NO_RECORDS_INSIDE))
     }
   })
+  return overlaps
 }
 
 /** The rules with which a declared schema would write a new value. */
@@ -118,16 +123,13 @@ class Plan {
   readonly #scope: IdScope
   readonly #stored: unknown
   readonly #declared: Records | undefined
-  readonly #trashed: TrashedRecords | undefined
 
   constructor(
     field: Field,
     input: unknown,
     stored: unknown,
     declared: Records | undefined,
-    trashed?: TrashedRecords,
   ) {
-    this.#trashed = trashed
     this.#field = field
     this.#input = input
     this.#scope = scopeOf(declared)
@@ -202,28 +204,22 @@ class Plan {
   }
 
   #storedForm(field: Field, input: unknown, inPlace: unknown, at: Position, isElement = false): unknown {
+    if (field.hasNoRule !== true && !canHold(field, input)) return this.#foreign(input)
     const parts = partsOf(field, input)
     const mayMove = this.#mayMove(field, input, at, isElement)
     if (mayMove) this.#movablePatterns.add(at.pattern)
     const stored = mayMove ? this.#originOf(field, input, inPlace) : inPlace
     if (parts === undefined) {
       field.addRules(input, at.pattern, this.#types)
-      const isUnchanged = stored !== undefined && isEqual(field.read(stored), field.read(input))
-      if (!isUnchanged) return input
-      // The rule of a text, counter, flag or set would refuse a stored value of another type.
-      const rule = this.#types.get(at.pattern)
-      const takesAnyType = rule === undefined || rule === 'atomic'
-      return takesAnyType || field.accepts(stored) ? stored : input
+      return input
     }
     if (!Array.isArray(input)) {
       const isNewRecord = mayMove && stored === undefined
-      const deleted = isNewRecord ? this.#trashed?.find(input) : undefined
       const inside = isNewRecord ? { ...at, isInNewRecord: true } : at
-      const written = withoutUnwritten(field, input, deleted)
       const variants = field.parts?.variants
       if (variants !== undefined && variants.of(stored) !== parts)
-        return this.#otherVariant(variants, parts, written as Entries, stored, inside)
-      return this.#entries(parts, written as object, isPlainObject(stored) ? stored : undefined, inside)
+        return this.#otherVariant(variants, parts, input as Entries, stored, inside)
+      return this.#entries(parts, input as object, isPlainObject(stored) ? stored : undefined, inside)
     }
     const element = parts.at('0')
     if (element === undefined) return input
@@ -231,6 +227,12 @@ class Plan {
     return input.map((value, index) =>
       this.#storedForm(element, value, matches[index], below(at, parts, String(index)), true),
     )
+  }
+
+  /** A stored value of another type, which the app has left alone. */
+  #foreign(value: unknown): unknown {
+    if (value !== null) this.#hasForeignValues = true
+    return value
   }
 
   /** Another variant replaces the value. But in a declared document, Rust lets a record with an id stay the same record. */
@@ -252,7 +254,7 @@ class Plan {
     const continued = {}
     for (const [key, value] of Object.entries(input)) {
       const field = parts.at(key)
-      if (field === undefined) continue
+      if (field === undefined || isForeign(field, value)) continue
       const isShared = field.accepts(old[key]) && (oldParts === undefined || oldParts.at(key) !== undefined)
       if (isShared || holdsRecords(field)) {
         setEntry(continued, key, value)
@@ -271,20 +273,17 @@ class Plan {
       // The app cannot have meant to delete what it does not see.
       const field = parts.at(key)
       if (field?.accepts(value) === true) continue
-      setEntry(entries, key, value)
-      if (field !== undefined && value !== null) this.#hasForeignValues = true
+      setEntry(entries, key, field === undefined ? value : this.#foreign(value))
     }
     for (const [key, value] of Object.entries(input)) {
       const field = parts.at(key)
-      if (field === undefined) continue
+      if (field === undefined || isForeign(field, value)) {
+        setEntry(entries, key, field === undefined ? value : this.#foreign(value))
+        continue
+      }
       const before = old.get(key)
-      // Writing a default that the app has only read could override a concurrent write.
-      const isUnwritten = stored !== undefined && !parts.areAlike && before === undefined
-      if (isUnwritten && readsAs(field, undefined, value)) continue
-      // Nor does the app mean to overwrite a value of another type, which it has read as empty.
-      const isForeign = this.#declared !== undefined && before !== undefined && !field.accepts(before)
-      if (isForeign && !parts.areAlike && readsAs(field, before, value)) continue
-      if (isForeign && holdsMaps(before)) {
+      const isUnchanged = isEqual(before, value)
+      if (this.#declared !== undefined && !isUnchanged && !field.accepts(before) && holdsMaps(before)) {
         // The rules of this schema cannot find those records, so they go to the trash in a step of their own.
         this.replacements.push({ map: at.pointer, key, field, input: value, isNew: false })
         continue
@@ -296,32 +295,22 @@ class Plan {
         continue
       }
       if (before !== undefined) setEntry(entries, key, before)
-      if (before === undefined || !readsAs(field, before, value))
-        this.replacements.push({ map: at.pointer, key, field, input: value, isNew: before === undefined })
+      if (!isUnchanged)
+        this.replacements.push({ map: at.pointer, key, field, input: contentOf(field, value), isNew: before === undefined })
     }
     return entries
   }
 }
 
-/** Leaves out the defaults that the app has only read: `{ id: 1, owner: '' }` is `{ id: 1 }` if the deleted record has no owner. */
-function withoutUnwritten(owner: Field, input: unknown, deleted: unknown): unknown {
-  if (!isPlainObject(deleted) || !isPlainObject(input)) return input
-  const parts = partsOf(owner, input)
-  if (parts === undefined || parts !== partsOf(owner, deleted)) return input
-  const entries = {}
-  const old = new Map<string, unknown>(Object.entries(deleted))
-  for (const [key, value] of Object.entries(input)) {
-    const field = parts.at(key)
-    if (field === undefined) continue
-    const isUnwritten = !parts.areAlike && !old.has(key)
-    if (isUnwritten && readsAs(field, undefined, value)) continue
-    setEntry(entries, key, withoutUnwritten(field, value, old.get(key)))
-  }
-  return entries
+/** Whether a part of the new value has another type than its field. The app cannot have written it, so it comes from the stored one. */
+function isForeign(field: Field, value: unknown): boolean {
+  // The rows that an app writes to a tree have no ids.
+  const isRows = field.hasNoRule === true && field.accepts([]) && Array.isArray(value)
+  return !isRows && !canHold(field, value)
 }
 
-/** Whether the app gets this checked input when it reads a stored value and passes that back. */
-function readsAs(field: Field, stored: unknown, input: unknown): boolean {
-  const content = field.read(stored)
-  return content !== undefined && isEqual(field.check(content, 'the stored value'), input)
+/** What a new container is created from. It has no place for the parts of a stored value that are of another type. */
+function contentOf(field: Field, value: unknown): unknown {
+  if (field.isLog === true) return (value as unknown[]).filter(isScalar)
+  return field.accepts(value) ? readingOf(field, value) : value
 }

@@ -23,7 +23,7 @@ export function isRecord(field: Field, value: unknown, records: Records | undefi
  * A field and all fields below it, each with its pattern. A recursive schema has no end, so a lazy field that has been entered
  * before is entered again only where one of the values has content.
  */
-function* fieldsIn(
+export function* fieldsIn(
   field: Field,
   values: readonly unknown[] = [],
   pattern = '',
@@ -59,6 +59,11 @@ export function needsReconciling(field: Field, records: Records): boolean {
 export function hidesMaps(field: Field, stored: unknown, input: unknown): boolean {
   const readsMaps = field.accepts(stored) && field.setRule === undefined
   return !readsMaps && !isScalar(input) && holdsMaps(stored)
+}
+
+/** Whether a stored value can get the container of a field. A set reads a list of records as empty, but cannot hold those. */
+export function canHold(field: Field, stored: unknown): boolean {
+  return field.accepts(stored) && (field.setRule === undefined || (stored as unknown[]).every(isScalar))
 }
 
 /** Whether a field is a set or has one inside, whose concurrent members a replacement would lose. */

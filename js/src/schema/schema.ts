@@ -49,6 +49,7 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   readonly hasManyForms?: boolean
   /** Whether no rule of a shape can create this container. */
   readonly hasNoRule?: boolean
+  readonly isLog?: boolean
   readonly isMovable?: boolean | undefined
   /** Which of a concurrent addition and deletion wins, if this is a set. */
   readonly setRule?: 'addWins' | 'removeWins' | undefined

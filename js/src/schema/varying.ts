@@ -5,7 +5,7 @@ import type { Rules } from '../handles/deletion.js'
 import type { Handle } from '../handles/handle.js'
 import { keysOf } from '../patch.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
-import type { Field } from './records.js'
+import { canHold, type Field } from './records.js'
 
 /**
  * Throws if input for a place some levels below a handle would nest too deeply. Rust refuses that too, but only after the first
@@ -37,9 +37,14 @@ interface Demand {
  * string under the same key in another, each text gets a rule of its own. Rust applies a pattern faster, so the others keep theirs.
  */
 export function rulesOfValue(field: Field, value: unknown, isDeclared: boolean): Rules {
+  return rulesByParts(field, value, (part, content) => ownRules(part, content, isDeclared))
+}
+
+/** Gives patterns to the rules that `rulesOf` returns for each part of a value. */
+export function rulesByParts(field: Field, value: unknown, rulesOf: (part: Field, content: unknown) => Rules): Rules {
   const demands = new Map<string, Demand>()
   visitParts(field, value, TOP, (part, content, { pointer, pattern }) => {
-    for (const rule of ownRules(part, content, isDeclared)) {
+    for (const rule of rulesOf(part, content)) {
       const key = JSON.stringify([rule, pattern])
       const demand = demands.get(key) ?? { rule, pattern, pointers: [] }
       demand.pointers.push(pointer)
@@ -58,7 +63,8 @@ function visitParts(
   at: Position,
   visit: (field: Field, value: unknown, at: Position) => void,
 ): void {
-  if (field.hasNoRule === true || !field.accepts(value)) return
+  // The rows of a tree that are about to be written have no ids yet, and so are not accepted.
+  if (field.hasNoRule !== true && !canHold(field, value)) return
   visit(field, value, at)
   const parts = partsOf(field, value)
   if (parts === undefined) return
@@ -70,6 +76,7 @@ function visitParts(
 
 /** The rules for a part itself, without their patterns. */
 function ownRules(field: Field, value: unknown, isDeclared: boolean): Rules {
+  if (field.hasNoRule === true) return []
   const types = new Map<string, string>()
   if (field.parts === undefined) field.addRules(value, '', types)
   const rules = Array.from(types.values(), (rule) => [rule])

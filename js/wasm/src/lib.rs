@@ -24,6 +24,7 @@ mod moves;
 mod outbox;
 mod pack;
 mod panic;
+mod readings;
 mod rebase;
 mod session;
 mod spans;

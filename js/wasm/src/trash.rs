@@ -11,6 +11,7 @@ use crate::error::{Result, check_position};
 use crate::handle::Handle;
 use crate::moves::refused;
 use crate::pack::Packer;
+use crate::readings::{SchemaReader, with_reader};
 use crate::values::{unpack_shape, value_error};
 
 fn parse_id(id: &str) -> Result<ContainerId> {
@@ -87,19 +88,28 @@ impl RawDoc {
 
     /// Deletes the entry or element at an address. The shape says whether it goes to the trash.
     #[wasm_bindgen(js_name = deleteValue)]
-    pub fn delete_value(&mut self, handle: &Handle, rules: &[u8]) -> Result<()> {
+    pub fn delete_value(
+        &mut self,
+        handle: &Handle,
+        rules: &[u8],
+        schema: Option<SchemaReader>,
+    ) -> Result<()> {
         let at = &self.resolve(handle);
         let shape = unpack_shape(rules)?.unwrap_or_default();
         let (map, path) = Place::for_edit(&self.read(), at, Target::Shown)?.in_enclosing_map();
-        self.write(&map, &|map| map.delete_value_with(&path, &shape).map(drop))
+        with_reader(schema.as_ref(), |reader| {
+            self.write(&map, &|map| map.delete_as_read(&path, &shape, reader))
+        })
     }
 
     /// Brings back the records whose ids are in the value that has just been created at an address.
-    pub fn adopt(&mut self, handle: &Handle, rules: &[u8]) -> Result<()> {
+    pub fn adopt(&mut self, handle: &Handle, rules: &[u8], schema: Option<SchemaReader>) -> Result<()> {
         let at = &self.resolve(handle);
         let shape = unpack_shape(rules)?.unwrap_or_default();
         let (map, path) = Place::for_edit(&self.read(), at, Target::Shown)?.in_enclosing_map();
-        self.write(&map, &|map| map.adopt(&path, &shape))
+        with_reader(schema.as_ref(), |reader| {
+            self.write(&map, &|map| map.adopt_as_read(&path, &shape, reader))
+        })
     }
 
     pub fn trash(&self) -> JsValue {

@@ -12,6 +12,7 @@ use crate::doc::RawDoc;
 use crate::error::{Result, check_index, range_error, type_error};
 use crate::handle::Handle;
 use crate::pack::{Packer, to_js};
+use crate::readings::{SchemaReader, with_reader};
 use crate::unpack::{Unpacker, malformed};
 
 /// The type of value that a read accepts.
@@ -196,14 +197,22 @@ impl RawDoc {
         self.write(&map, &|map| map.put_value_with(&format!("{list}/{index}"), &value, &shape))
     }
 
-    pub fn reconcile(&mut self, handle: &Handle, value: &[u8], rules: &[u8]) -> Result<()> {
+    pub fn reconcile(
+        &mut self,
+        handle: &Handle,
+        value: &[u8],
+        rules: &[u8],
+        schema: Option<SchemaReader>,
+    ) -> Result<()> {
         let at = &self.resolve(handle);
         let (value, shape) = unpack_with_shape(value, rules)?;
         let place = Place::for_edit(&self.read(), at, Target::Shown)?;
         // A map under a key is written through that key, so that it replaces another type and stays if it is empty.
         let is_own_map = matches!(value, Value::Map(_)) && !place.is_under_key();
         let (map, path) = if is_own_map { (place, String::new()) } else { place.in_enclosing_map() };
-        self.write(&map, &|map| map.reconcile_with(&path, &value, &shape))
+        with_reader(schema.as_ref(), |reader| {
+            self.write(&map, &|map| map.reconcile_as_read(&path, &value, &shape, reader))
+        })
     }
 
     /// Notes the fields of a variant in the record at an address. `fields` is a packed list of strings.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use crdt::Doc;
-use crdt::doc::{Rule, Subscription, UndoManager};
+use crdt::doc::{MapMut, Rule, Shape, Subscription, UndoManager};
 use crdt::sync::{DocId, OpenError};
 use sync_daemon_engine::internal::documents::doc_status::DocStatus;
 use sync_daemon_engine::internal::documents::{Documents, Written};
@@ -40,8 +40,8 @@ impl<T: Content> Binding<T> {
         Binding {
             documents: documents.by_id(),
             name: name.clone(),
+            view: Arc::new(View::new(options.hides_all_unfit())),
             options: Arc::new(options),
-            view: Arc::new(View::new()),
             status: watch::Sender::new(DocStatus::default()),
             bound: tokio::sync::Mutex::new(None),
             initial_conflict: Arc::default(),
@@ -50,10 +50,6 @@ impl<T: Content> Binding<T> {
 
     pub(crate) fn name(&self) -> &DocId {
         &self.name
-    }
-
-    pub(crate) fn options(&self) -> &OpenOptions<T> {
-        &self.options
     }
 
     pub(crate) fn view(&self) -> &View<T> {
@@ -91,6 +87,21 @@ impl<T: Content> Binding<T> {
                 return result;
             }
         }
+    }
+
+    /// Runs `write` in a transaction, with the stored path and the shape of the part that the app sees at `path`.
+    pub(crate) async fn write_at<R: Send + 'static>(
+        &self,
+        path: &str,
+        write: impl FnOnce(&mut MapMut<'_>, &str, &Shape) -> Result<R, HandleError> + Send + 'static,
+    ) -> Result<R, HandleError> {
+        let (view, options, path) = (Arc::clone(&self.view), Arc::clone(&self.options), path.to_owned());
+        let edit = move |doc: &mut Doc, _: &mut UndoManager, now| {
+            // Only here is the view certain to show the document that is being edited.
+            let path = view.stored_path(&path);
+            doc.transact(now, |tx| write(tx, &path, &options.shape_at(&path)))
+        };
+        self.edit(edit).await?
     }
 
     /// Brings the initial content, the view and the status up to date. A deletion shows only in the status.

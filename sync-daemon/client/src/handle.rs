@@ -4,7 +4,7 @@ use std::any::Any;
 use std::sync::{Arc, Weak};
 
 use crdt::Doc;
-use crdt::doc::Trashed;
+use crdt::doc::{Overlap, Trashed, Unfit};
 use crdt::sync::{DocId, Interest};
 use sync_daemon_engine::internal::documents::doc_status::DocStatus;
 use sync_daemon_engine::internal::engine::Engine;
@@ -59,8 +59,11 @@ impl<T: Content> Handle<T> {
     /// Any thread can call this. The first call after a change builds the whole `T`, and later ones share it. A field
     /// that is stored under both its name and a serde alias is read by its name, unlike in [`Doc::hydrate`].
     ///
+    /// Records that do not fit the type, such as those of a later release, are [hidden](Self::hidden). Updates keep them, and
+    /// the indices in paths do not count them.
+    ///
     /// # Errors
-    /// [`HandleError::Value`] for as long as the content does not read as a `T`; [`HandleError::Unreadable`].
+    /// [`HandleError::Value`] for as long as the rest does not read as a `T`; [`HandleError::Unreadable`].
     pub fn get(&self) -> Result<Arc<T>, HandleError> {
         self.0.binding.view().get()
     }
@@ -71,6 +74,14 @@ impl<T: Content> Handle<T> {
     /// Those of [`get`](Self::get).
     pub fn get_at<P: Content>(&self, path: &str) -> Result<Option<P>, HandleError> {
         self.0.binding.view().get_at(path)
+    }
+
+    /// The parts that [`get`](Self::get) leaves out, by the rules of [`Value::hydrate_fitting`](crdt::doc::Value::hydrate_fitting).
+    ///
+    /// # Errors
+    /// Those of [`get`](Self::get).
+    pub fn hidden(&self) -> Result<Vec<Unfit>, HandleError> {
+        self.0.binding.view().hidden()
     }
 
     /// A receiver whose `changed` returns when there is something new to [`get`](Self::get).
@@ -103,16 +114,41 @@ impl<T: Content> Handle<T> {
     /// element that is there when `change` runs, so check its id if others may have moved it.
     ///
     /// # Errors
-    /// Those of [`update`](Self::update).
+    /// Those of [`update`](Self::update). If the path leads into a record that is gone, the error has the kind `NotFound`,
+    /// unless the part alone makes a readable record.
     pub async fn update_at<P: Content, R: Send + 'static>(
         &self,
         path: &str,
         change: impl FnOnce(&mut P) -> Result<R, Abort> + Send + 'static,
     ) -> Result<R, HandleError> {
-        let shape = self.0.binding.options().shape_at(path);
-        let path = path.to_owned();
         let change = move |part: &mut P| change(part).map_err(HandleError::Aborted);
-        self.edit(move |doc, now| doc.transact(now, |tx| tx.try_update_with(&path, &shape, change))).await?
+        self.0.binding.write_at(path, move |map, path, shape| map.try_update_with(path, shape, change)).await
+    }
+
+    /// Saves a form: writes what has changed between `base`, which [`get`](Self::get) returned when the form was opened,
+    /// and `edited`. The edits that have arrived since then stay. Returns the parts that both sides have changed.
+    ///
+    /// # Errors
+    /// Those of [`MapMut::update_from`](crdt::doc::MapMut::update_from) and of [`edit`](Self::edit). Nothing is written.
+    pub async fn update_from(&self, base: impl Into<Arc<T>>, edited: T) -> Result<Vec<Overlap>, HandleError> {
+        self.update_from_at("", base, edited).await
+    }
+
+    /// Like [`update_from`](Self::update_from), for the part at a JSON pointer. The paths of the overlaps start there.
+    ///
+    /// # Errors
+    /// Those of [`update_from`](Self::update_from).
+    pub async fn update_from_at<P: Content>(
+        &self,
+        path: &str,
+        base: impl Into<Arc<P>>,
+        edited: P,
+    ) -> Result<Vec<Overlap>, HandleError> {
+        let base = base.into();
+        self.0
+            .binding
+            .write_at(path, move |map, path, shape| Ok(map.update_from(path, shape, &*base, &edited)?))
+            .await
     }
 
     /// Undoes this device's last step, and returns whether there was one.

@@ -44,7 +44,11 @@ impl<T: Content> OpenOptions<T> {
     }
 
     pub(crate) fn shape_at(&self, path: &str) -> Shape {
-        self.shape.at(path)
+        self.shape.at(path).hide_unfit().within::<T>()
+    }
+
+    pub(crate) fn hides_all_unfit(&self) -> bool {
+        self.shape.hides_unfit()
     }
 
     pub(crate) fn check(&self) -> Result<(), ValueError> {

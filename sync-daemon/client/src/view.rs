@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crdt::doc::{Patch, Value, ValueError};
+use crdt::doc::{Patch, Unfit, Value, ValueError};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
@@ -13,39 +13,85 @@ use crate::error::HandleError;
 pub(crate) struct View<T> {
     state: Mutex<State<T>>,
     changes: watch::Sender<()>,
+    /// Whether the app's shape has asked for that by name.
+    hides_all_unfit: bool,
 }
 
 #[derive(Debug)]
 struct State<T> {
     /// The content, or the reason why there is none.
     value: Result<Value, String>,
-    hydrated: Option<Result<Arc<T>, ValueError>>,
+    hydrated: Option<Result<(Arc<T>, Vec<Unfit>), ValueError>>,
     /// Marking `hydrated` leaves the cost of dropping it to the next reader.
     is_outdated: bool,
+    /// Whether the app may have seen a list without some of its elements.
+    has_hidden: bool,
+}
+
+impl<T: DeserializeOwned> State<T> {
+    fn value(&self) -> Result<&Value, HandleError> {
+        self.value.as_ref().map_err(|reason| HandleError::Unreadable(reason.clone()))
+    }
+
+    /// The content and its hidden parts.
+    fn read(&mut self) -> Result<(&Value, &Arc<T>, &[Unfit]), HandleError> {
+        if std::mem::take(&mut self.is_outdated) {
+            self.hydrated = None;
+        }
+        let value = self.value.as_ref().map_err(|reason| HandleError::Unreadable(reason.clone()))?;
+        let hydrate = || value.hydrate_fitting().map(|(content, hidden)| (Arc::new(content), hidden));
+        let (content, hidden) =
+            self.hydrated.get_or_insert_with(hydrate).as_ref().map_err(ValueError::clone)?;
+        self.has_hidden = !hidden.is_empty();
+        Ok((value, content, hidden))
+    }
+
+    /// The path in the document of what the app sees at `path`.
+    fn stored_path(&mut self, path: &str) -> String {
+        // Finding the hidden elements takes a reading of the whole document, which a path is meant to avoid.
+        let has_index = path.split('/').skip(1).any(|key| key.parse::<usize>().is_ok());
+        if self.has_hidden
+            && has_index
+            && let Ok((value, _, hidden)) = self.read()
+        {
+            return counting_hidden(path, value, hidden);
+        }
+        path.to_owned()
+    }
 }
 
 impl<T: DeserializeOwned> View<T> {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(hides_all_unfit: bool) -> Self {
         // Only a deleted document is opened without content.
-        let state = State { value: Err("it was deleted".to_owned()), hydrated: None, is_outdated: false };
-        View { state: Mutex::new(state), changes: watch::Sender::new(()) }
+        let value = Err("it was deleted".to_owned());
+        let state = State { value, hydrated: None, is_outdated: false, has_hidden: false };
+        View { state: Mutex::new(state), changes: watch::Sender::new(()), hides_all_unfit }
     }
 
     pub(crate) fn get(&self) -> Result<Arc<T>, HandleError> {
         let mut state = lock(&self.state);
-        let State { value, hydrated, is_outdated } = &mut *state;
-        if std::mem::take(is_outdated) {
-            *hydrated = None;
+        let (value, content, hidden) = state.read()?;
+        if !self.hides_all_unfit && hidden.iter().any(|part| is_number_among_records(part, value)) {
+            value.hydrate::<T>()?;
         }
-        let value = value.as_ref().map_err(|reason| HandleError::Unreadable(reason.clone()))?;
-        let hydrated = hydrated.get_or_insert_with(|| value.hydrate::<T>().map(Arc::new));
-        Ok(hydrated.clone()?)
+        Ok(Arc::clone(content))
+    }
+
+    pub(crate) fn hidden(&self) -> Result<Vec<Unfit>, HandleError> {
+        Ok(lock(&self.state).read()?.2.to_vec())
     }
 
     pub(crate) fn get_at<P: DeserializeOwned>(&self, path: &str) -> Result<Option<P>, HandleError> {
-        let state = lock(&self.state);
-        let value = state.value.as_ref().map_err(|reason| HandleError::Unreadable(reason.clone()))?;
-        Ok(value.pointer(path).map(Value::hydrate).transpose()?)
+        let mut state = lock(&self.state);
+        let path = state.stored_path(path);
+        let Some(stored) = state.value()?.pointer(&path) else { return Ok(None) };
+        let (part, hidden) = stored.hydrate_fitting()?;
+        state.has_hidden |= !hidden.is_empty();
+        Ok(Some(part))
+    }
+
+    pub(crate) fn stored_path(&self, path: &str) -> String {
+        lock(&self.state).stored_path(path)
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
@@ -70,6 +116,34 @@ impl<T: DeserializeOwned> View<T> {
         state.is_outdated = true;
         self.changes.send_replace(());
     }
+}
+
+/// Raises each index in a path by the number of hidden elements that come before it.
+fn counting_hidden(path: &str, value: &Value, hidden: &[Unfit]) -> String {
+    let mut stored = String::new();
+    for key in path.split('/').skip(1) {
+        let is_list = value.pointer(&stored).and_then(Value::as_list).is_some();
+        stored.push('/');
+        let Some(mut index) = key.parse::<usize>().ok().filter(|_| is_list) else {
+            stored.push_str(key);
+            continue;
+        };
+        // The hidden parts are in the order of the document.
+        for skipped in hidden.iter().filter_map(|part| part.path.strip_prefix(&stored)?.parse::<usize>().ok())
+        {
+            if skipped <= index {
+                index = index.saturating_add(1);
+            }
+        }
+        stored.push_str(&index.to_string());
+    }
+    stored
+}
+
+/// Whether a list of structs has a number. That is no record of any release, and programs written for 0.5.0 rely on the error.
+fn is_number_among_records(part: &Unfit, value: &Value) -> bool {
+    let list = part.path.rsplit_once('/').and_then(|(parent, _)| value.pointer(parent)?.as_list());
+    list.is_some() && part.value.as_f64().is_some() && part.reason.to_string().contains("expected struct")
 }
 
 /// A panic in the app's code must not make the handle unusable.

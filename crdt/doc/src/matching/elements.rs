@@ -142,6 +142,14 @@ pub(crate) fn origins(stored: &[Value], before: &[Node], kind: &ListKind) -> Opt
     if has_same_len && before.iter().zip(stored).all(|(before, stored)| is_read_from(before, stored)) {
         return Some((0..stored.len()).collect());
     }
+    // A type that passes over some elements keeps the order of the others.
+    if stored.len() > before.len() && matches!(kind, ListKind::Sequence | ListKind::Keyed(_)) {
+        let mut rest = 0..stored.len();
+        let in_order = before.iter().map(|read| rest.find(|from| is_read_from(read, &stored[*from])));
+        if let Some(origins) = in_order.collect() {
+            return Some(origins);
+        }
+    }
     // A member of a set that has gained defaults is still the stored one.
     let kind = if let ListKind::Unordered(None) = kind { &ListKind::Sequence } else { kind };
     let sources = sources(stored, before, kind);

@@ -2,7 +2,9 @@
 
 mod copy;
 mod formatted;
+mod missing_parents;
 mod put;
 pub(super) mod restore;
 mod slot;
+pub(super) mod untyped;
 mod update;

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use super::defaults::{adds_up, as_plain, is_struct};
-use super::unknown_members::changed_members;
+use super::unknown_members::{changed_members, keep_unread_elements};
 use crate::matching::elements::{self, Sources};
 use crate::matching::identity::is_read_from;
 use crate::matching::ids::changed_id;
@@ -56,15 +56,7 @@ pub(super) fn apply<'s>(
     has_more: &dyn Fn(&Value) -> bool,
 ) -> (Node, Vec<&'s Value>) {
     let attempt = |defaults, alias, skipped| {
-        let mut first = Attempt { defaults, alias, skipped, ..Attempt::default() };
-        let node = first.changed(stored, before, after);
-        let removed = Removed::new(if first.has_added { &first.removed } else { &[] }, has_more);
-        if removed.is_empty() {
-            return (node, first);
-        }
-        // A record may be added before its removal is found, so moves need a second pass.
-        let mut second = Attempt { defaults, alias, skipped, movable: removed, ..Attempt::default() };
-        (second.changed(stored, before, after), second)
+        Attempt { defaults, alias, skipped, ..Attempt::default() }.run(stored, (before, after), has_more)
     };
     for skipped in [Skipped::Absent, Skipped::Empty, Skipped::Null] {
         let mut skips = false;
@@ -88,6 +80,16 @@ pub(super) fn apply<'s>(
     }
     let (node, attempt) = attempt(Defaults::All, MAX_ALIASES, Skipped::Absent);
     (node, attempt.moved)
+}
+
+/// Like [`apply`], for an app that has no aliases and can read a value without any of its fields, so that nothing is
+/// left to guess.
+pub(super) fn apply_as_read(stored: &Value, before: &Node, after: &Node) -> Value {
+    if before.equals(after) {
+        return stored.clone();
+    }
+    let attempt = Attempt { alias: MAX_ALIASES, ..Attempt::default() };
+    attempt.run(Some(stored), (before, after), &|_| false).0.to_value()
 }
 
 impl Skipped {
@@ -125,6 +127,23 @@ struct Attempt<'s> {
 }
 
 impl<'s> Attempt<'s> {
+    fn run(
+        mut self,
+        stored: Option<&'s Value>,
+        (before, after): (&'s Node, &Node),
+        has_more: &dyn Fn(&Value) -> bool,
+    ) -> (Node, Self) {
+        let node = self.changed(stored, before, after);
+        let movable = Removed::new(if self.has_added { &self.removed } else { &[] }, has_more);
+        if movable.is_empty() {
+            return (node, self);
+        }
+        // A record may be added before its removal is found, so moves need a second pass.
+        let Attempt { defaults, alias, skipped, .. } = self;
+        let mut second = Attempt { defaults, alias, skipped, movable, ..Attempt::default() };
+        (second.changed(stored, before, after), second)
+    }
+
     /// A value that the user has added, under a key or to a list. The records in it may have been moved there.
     fn added(&mut self, after: &Node, key: Option<&str>) -> Node {
         self.has_added |= after.as_scalar().is_none();
@@ -238,19 +257,25 @@ impl<'s> Attempt<'s> {
         let (is_new, stored) = (stored.is_none(), stored.unwrap_or(const { &BTreeMap::new() }));
         let unknown: Vec<_> = stored.iter().filter(|(key, _)| !before.contains_key(*key)).collect();
         let mut entries = Entries::new();
-        if !matches!(absent, Absent::Exact { .. }) {
-            entries.extend(unknown.iter().map(|(key, value)| ((*key).clone(), Node::of_value(value))));
-        }
         let mut intent = Intent { is_collection: matches!(absent, Absent::Delete), ..Intent::default() };
         // Another device may turn the record into a variant that still has a field which this one drops.
         let has_changed =
             |tag: &String| before.get(tag).zip(after.get(tag)).is_some_and(|(old, new)| !old.equals(new));
-        let keeps_fields = matches!((kind, absent), (MapKind::Convertible { tag, .. }, Absent::Keep { .. }) if has_changed(tag));
+        let is_converted = matches!(kind, MapKind::Convertible { tag, .. } if has_changed(tag));
+        let keeps_fields = is_converted && matches!(absent, Absent::Keep { .. });
+        // A plain value does not say which fields its new variant has, so one of an earlier variant could pass for its own.
+        let drops_unknown = matches!(absent, Absent::Exact { .. }) || is_converted && intent.is_collection;
+        if !drops_unknown {
+            entries.extend(unknown.iter().map(|(key, value)| ((*key).clone(), Node::of_value(value))));
+        }
         for (key, before) in before {
             let found = stored.get_key_value(key).or_else(|| self.under_alias(&unknown, before));
             let is_skipped = !after.contains_key(key) && absent.skips(key);
             self.skips |= is_skipped;
-            let blank = is_skipped.then(|| self.skipped.in_place_of(before)).flatten();
+            // A collection that is empty for the app has to stay if it has members that the app cannot read.
+            let has_unread = found.is_some_and(|(_, stored)| has_more_members(stored, before));
+            let skipped = if has_unread { Skipped::Empty } else { self.skipped };
+            let blank = is_skipped.then(|| skipped.in_place_of(before)).flatten();
             match (found, after.get(key).or(blank.as_ref())) {
                 (Some((name, stored)), None) if keeps_fields && !is_skipped => {
                     entries.insert(name.clone(), Node::of_value(stored));
@@ -285,8 +310,16 @@ impl<'s> Attempt<'s> {
                 (None, None) => {}
             }
         }
-        let added = after.iter().filter(|(key, _)| !before.contains_key(*key));
-        entries.extend(added.map(|(key, after)| (key.clone(), self.added(after, Some(key)))));
+        for (key, after) in after.iter().filter(|(key, _)| !before.contains_key(*key)) {
+            // Serde may have skipped a collection as empty, because the app can read none of its members.
+            let empty = empty_like(after).filter(|_| !intent.is_collection && !is_converted);
+            let entry =
+                match stored.get(key).zip(empty).filter(|(stored, empty)| has_more_members(stored, empty)) {
+                    Some((stored, empty)) => self.changed(Some(stored), empty, after),
+                    None => self.added(after, Some(key)),
+                };
+            entries.insert(key.clone(), entry);
+        }
         Node::Map(entries, Absent::Known(Box::new(intent)), kind.clone())
     }
 
@@ -321,7 +354,7 @@ impl<'s> Attempt<'s> {
         kind: &ListKind,
     ) -> Option<Node> {
         if matches!(kind, ListKind::Set | ListKind::Unordered(_))
-            && let Some(members) = changed_members(stored, before, after)
+            && let Some(members) = changed_members(stored, before, after, kind)
         {
             return Some(Node::List(members, kind.clone()));
         }
@@ -340,7 +373,11 @@ impl<'s> Attempt<'s> {
             *source = source.map(|from| origins[from]);
         }
         let is_ordered = matches!(kind, ListKind::Sequence | ListKind::Keyed(_));
-        Some(Node::List(items, if is_ordered { ListKind::Matched(sources) } else { kind.clone() }))
+        if !is_ordered {
+            return Some(Node::List(items, kind.clone()));
+        }
+        let (items, sources) = keep_unread_elements(stored, &origins, items, sources);
+        Some(Node::List(items, ListKind::Matched(sources)))
     }
 }
 
@@ -348,6 +385,25 @@ impl<'s> Attempt<'s> {
 fn is_collection(node: &Node) -> bool {
     !node.is_indivisible()
         && matches!(node, Node::Scalar(..) | Node::List(..) | Node::Map(_, Absent::Delete, _))
+}
+
+/// An empty list or map, if the value is such a collection.
+fn empty_like(node: &Node) -> Option<&'static Node> {
+    match node {
+        _ if !is_collection(node) => None,
+        Node::List(..) => Some(const { &Node::List(Vec::new(), ListKind::Sequence) }),
+        Node::Map(..) => Some(const { &Node::Map(Entries::new(), Absent::Delete, MapKind::Record) }),
+        Node::Scalar(..) => None,
+    }
+}
+
+/// Whether a stored collection has more members than were read from it.
+fn has_more_members(stored: &Value, read: &Node) -> bool {
+    match (stored, read) {
+        (Value::List(stored), Node::List(read, _)) => stored.len() > read.len(),
+        (Value::Map(stored), Node::Map(read, Absent::Delete, _)) => stored.len() > read.len(),
+        _ => false,
+    }
 }
 
 fn has_elements(node: &Node) -> bool {

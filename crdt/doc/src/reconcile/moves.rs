@@ -8,6 +8,7 @@ mod namesakes;
 mod records;
 pub(super) mod relocation;
 mod revival;
+pub(super) mod unread;
 
 use crate::api::edit::{Destination, MapMut, Place};
 use crate::state::path::ContainerType;

@@ -4,11 +4,12 @@ mod rule;
 mod typos;
 
 pub use rule::Rule;
+use serde::de::DeserializeOwned;
 
 use crate::matching::identity::Identity;
 use crate::matching::ids::{IdScope, id_of};
 use crate::value::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
-use crate::value::convert::{ValueError, ValueErrorKind};
+use crate::value::convert::{Unfit, ValueError, ValueErrorKind};
 use crate::value::pointer::keys_of;
 use crate::value::{Scalar, Value};
 
@@ -45,9 +46,15 @@ pub struct Shape {
     is_declared: bool,
     /// Whether `movable` has selected the records, although perhaps none below the part that this shape is for.
     selects_records: bool,
+    hides_unfit: bool,
+    /// The type of the whole document, if a handle has told it.
+    whole: Option<ReadWhole>,
     /// The names of the fields that the app has, if a binding has told them.
     known_fields: Vec<String>,
 }
+
+/// Reads a whole document into the app's type, and returns what that has hidden.
+pub(super) type ReadWhole = fn(&Value) -> Result<Vec<Unfit>, ValueError>;
 
 #[derive(Clone, Debug)]
 struct Selection {
@@ -73,6 +80,8 @@ impl Shape {
             is_placed: false,
             is_declared: false,
             selects_records: false,
+            hides_unfit: false,
+            whole: None,
             known_fields: Vec::new(),
         }
     }
@@ -92,6 +101,18 @@ impl Shape {
     /// Whether the shape is [declared](Self::declared).
     pub fn is_declared(&self) -> bool {
         self.is_declared
+    }
+
+    /// Lets [`update_with`](crate::MapMut::update_with) and [`update_from`](crate::MapMut::update_from) hide the parts that
+    /// the type cannot read, as [`Value::hydrate_fitting`] does. They stay in the document.
+    #[must_use]
+    pub fn hide_unfit(self) -> Self {
+        Shape { hides_unfit: true, ..self }
+    }
+
+    /// Whether the shape [hides unfit parts](Self::hide_unfit).
+    pub fn hides_unfit(&self) -> bool {
+        self.hides_unfit
     }
 
     /// Lets the texts and lists in these entries of a map count once if several devices start the entry with equal content.
@@ -206,6 +227,17 @@ impl Shape {
     pub fn knowing(mut self, field: &str) -> Shape {
         self.known_fields.push(field.to_owned());
         self
+    }
+
+    /// Says which type the whole document has, so that an update of a part leaves no half record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn within<T: DeserializeOwned>(self) -> Shape {
+        Shape { whole: Some(|document| Ok(document.hydrate_fitting::<T>()?.1)), ..self }
+    }
+
+    pub(super) fn whole(&self) -> Option<ReadWhole> {
+        self.whole
     }
 
     pub(super) fn knows(&self, field: &str) -> bool {

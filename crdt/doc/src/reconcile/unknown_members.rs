@@ -1,16 +1,22 @@
-//! Keeps the members of a set that an old app cannot read.
+//! Keeps the members of a set, and the elements of a list, that an old app cannot read.
 //!
 //! With `#[serde(other)]`, the stored set `{Red, Teal, Mint}` reads as `{Red, Unknown}`. If the app adds `Blue`, the set has
 //! to become `{Red, Teal, Mint, Blue}`. Only removing `Unknown` removes the members that it stands for.
 
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 
+use crate::matching::elements::{Sources, dropped, staying};
 use crate::matching::identity::is_read_from;
 use crate::value::Value;
-use crate::value::convert::node::Node;
+use crate::value::convert::node::{ListKind, Node};
 
 /// The new members of a set; `None` if each stored one was read as a member of its own, or is a copy of such a one.
-pub(super) fn changed_members(stored: &[Value], before: &[Node], after: &[Node]) -> Option<Vec<Node>> {
+pub(super) fn changed_members(
+    stored: &[Value],
+    before: &[Node],
+    after: &[Node],
+    kind: &ListKind,
+) -> Option<Vec<Node>> {
     if stored.len() <= before.len() {
         return None;
     }
@@ -35,10 +41,49 @@ pub(super) fn changed_members(stored: &[Value], before: &[Node], after: &[Node])
 
     let mut members = Vec::new();
     for (member, reader) in stored.iter().zip(readers) {
-        if reader.map_or(keeps_unknown, stays) {
+        // A list of records that another release has stored cannot become a part of a set of plain values.
+        let fits = member.as_scalar().is_some() || !matches!(kind, ListKind::Set);
+        if fits && reader.map_or(keeps_unknown, stays) {
             members.push(Node::of_value(member));
         }
     }
     members.extend(after.iter().filter(|member| !read.contains_key(&json(member))).cloned());
     Some(members)
+}
+
+/// Puts the stored elements that were not read back among the new ones, each after its nearest neighbour that stays in
+/// place. `origins` are the indices of those that were read.
+pub(super) fn keep_unread_elements(
+    stored: &[Value],
+    origins: &[usize],
+    items: Vec<Node>,
+    sources: Sources,
+) -> (Vec<Node>, Sources) {
+    if origins.len() == stored.len() {
+        return (items, sources);
+    }
+    // A type that drops duplicates has read them too, and must be able to remove them.
+    let read: SortedSet<String> = origins.iter().map(|origin| stored[*origin].to_string()).collect();
+    let origins = Vec::from_iter(origins.iter().copied().map(Some));
+    let mut unread = dropped(&origins, stored.len())
+        .filter(|index| !read.contains(&stored[*index].to_string()))
+        .peekable();
+
+    let stays = staying(&sources);
+    let mut neighbours = sources.iter().zip(&stays).filter_map(|(source, stays)| source.filter(|_| *stays));
+    let mut merged = Vec::new();
+    let mut fill_gap = |merged: &mut Vec<_>| {
+        let end = neighbours.next().unwrap_or(stored.len());
+        while let Some(index) = unread.next_if(|index| *index < end) {
+            merged.push((Node::of_value(&stored[index]), Some(index)));
+        }
+    };
+    fill_gap(&mut merged);
+    for (index, item) in items.into_iter().enumerate() {
+        merged.push((item, sources[index]));
+        if stays[index] {
+            fill_gap(&mut merged);
+        }
+    }
+    merged.into_iter().unzip()
 }

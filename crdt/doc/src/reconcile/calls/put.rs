@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::api::edit::MapMut;
+use crate::reconcile::moves::unread::Reader;
 use crate::reconcile::moves::{declared, relocation};
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
@@ -50,7 +51,7 @@ impl MapMut<'_> {
         value: &T,
         shape: &Shape,
     ) -> Result<(), ValueError> {
-        write(self, path, to_node(value), shape, Mode::Replace)
+        write(self, path, to_node(value), shape, Mode::Replace, None)
     }
 
     /// Like [`put_value_with`](Self::put_value_with), but a path that ends at an index of a list inserts a new
@@ -73,7 +74,7 @@ impl MapMut<'_> {
         value: &T,
         shape: &Shape,
     ) -> Result<(), ValueError> {
-        write(self, path, to_node(value), shape, Mode::Insert)
+        write(self, path, to_node(value), shape, Mode::Insert, None)
     }
 
     /// Makes only the edits that turn the content at a path into `value`, so that concurrent edits of the other
@@ -127,17 +128,18 @@ impl MapMut<'_> {
         value: &T,
         shape: &Shape,
     ) -> Result<(), ValueError> {
-        write(self, path, to_node(value), shape, Mode::Reconcile)
+        write(self, path, to_node(value), shape, Mode::Reconcile, None)
     }
 }
 
 /// The part of a write that does not depend on the type of the value.
-fn write(
+pub(super) fn write(
     map: &mut MapMut<'_>,
     path: &str,
     node: Result<Node, ValueError>,
     shape: &Shape,
     mode: Mode,
+    reader: Option<Reader<'_>>,
 ) -> Result<(), ValueError> {
     let keys = keys_of(path);
     let shaped = node.and_then(|mut node| shape.apply_at(&mut node, &|| map.keys_to(path)).map(|()| node));
@@ -146,7 +148,7 @@ fn write(
         shape.check_structs(&node, &|| map.find(path))?;
     }
     if shape.declares_anything() {
-        return declared::write(map, &keys, (map.find(path).as_ref(), node), shape, mode).map(drop);
+        return declared::write(map, &keys, (map.find(path).as_ref(), node), shape, mode, reader).map(drop);
     }
     if mode == Mode::Reconcile && shape.has_movables() {
         return relocation::reconcile(map, &keys, (map.find(path).as_ref(), node), shape).map(drop);

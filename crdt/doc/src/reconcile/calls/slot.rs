@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use crate::api::edit::MapMut;
 use crate::api::read::aliases::hydrate_found;
 use crate::reconcile::moves::declared;
+use crate::reconcile::moves::unread::Reader;
 use crate::reconcile::pointer::{Route, Slot, with_slot};
 use crate::reconcile::shape::Shape;
 use crate::reconcile::writer::map::shown_type;
@@ -49,11 +50,22 @@ impl MapMut<'_> {
     /// # Errors
     /// There is no value at the path.
     pub fn delete_value_with(&mut self, path: &str, shape: &Shape) -> Result<(), ValueError> {
+        self.delete_as_read(path, shape, None)
+    }
+
+    /// Like [`delete_value_with`](Self::delete_value_with), for an app that may have read less than is stored.
+    #[doc(hidden)]
+    pub fn delete_as_read(
+        &mut self,
+        path: &str,
+        shape: &Shape,
+        reader: Option<Reader<'_>>,
+    ) -> Result<(), ValueError> {
         self.0.state().check()?;
         if shape.is_declared()
             && !path.is_empty()
             && let Some(value) = self.find(path)
-            && declared::delete(self, keys_of(path), &value, shape)?
+            && declared::delete(self, keys_of(path), &value, shape, reader)?
         {
             return Ok(());
         }
@@ -63,8 +75,19 @@ impl MapMut<'_> {
     /// Treats a value that has just been created by hand as if it had been written with a declared shape.
     #[doc(hidden)]
     pub fn adopt(&mut self, path: &str, shape: &Shape) -> Result<(), ValueError> {
+        self.adopt_as_read(path, shape, None)
+    }
+
+    /// Like [`adopt`](Self::adopt), for an app that may have read less than is stored.
+    #[doc(hidden)]
+    pub fn adopt_as_read(
+        &mut self,
+        path: &str,
+        shape: &Shape,
+        reader: Option<Reader<'_>>,
+    ) -> Result<(), ValueError> {
         match self.find(path).filter(|_| shape.is_declared()) {
-            Some(value) => declared::adopt(self, keys_of(path), &value, shape),
+            Some(value) => declared::adopt(self, keys_of(path), &value, shape, reader),
             None => Ok(()),
         }
     }

@@ -6,17 +6,19 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::missing_parents;
 use crate::api::edit::MapMut;
 use crate::changes::undo::inverse::Inverses;
 use crate::reconcile::changes;
+use crate::reconcile::form::{self, Overlap};
 use crate::reconcile::moves::carried::{Carried, Containers};
 use crate::reconcile::moves::{declared, relocation};
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::value::Value;
-use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
 use crate::value::convert::serialize::to_node;
+use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::pointer::keys_of;
 
 impl MapMut<'_> {
@@ -118,31 +120,89 @@ impl MapMut<'_> {
         shape: &Shape,
         change: impl FnOnce(&mut T) -> Result<R, E>,
     ) -> Result<R, E> {
-        let mut stored = self.find(path);
-        self.0.state().check().map_err(ValueError::from)?;
-        if shape.is_declared() && path.is_empty() && self.0.depth() == 0 {
-            shape.check_view::<T>(&|| stored.clone())?;
-        }
-        let (mut value, reads_alias): (T, _) =
-            self.hydrate_found(stored.as_mut(), path).or_else(|error| {
-                let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
-                empty
-                    .iter()
-                    .filter(|_| stored.is_none())
-                    .find_map(|empty| empty.hydrate().ok())
-                    .map(|empty| (empty, false))
-                    .ok_or(error)
-            })?;
+        let (mut value, update) = self.begin_update::<T>(path, shape)?;
         let before = to_node(&value);
         let result = change(&mut value)?;
-        let update = Update { path, shape, stored, reads_alias, read: reread::<T> };
         update.write(self, before, to_node(&value))?;
         Ok(result)
     }
+
+    /// Saves a form: writes what has changed between `base`, which the form showed when it was opened, and `edited`.
+    /// The edits that have arrived since then stay. Returns the parts that both sides have changed.
+    ///
+    /// For the next save of the same form, read a new base. The old one would repeat the insertions and the additions to
+    /// counters.
+    ///
+    /// # Errors
+    /// Those of [`update_with`](Self::update_with). It is also an error if the record at the path is gone, or is
+    /// one with another id now.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, doc::Shape};
+    /// use serde_json::json;
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let shape = Shape::new().text("/notes");
+    /// let base = json!({"title": "Depot", "notes": "Visited."});
+    /// doc.transact(0, |tx| tx.reconcile_with("", &base, &shape))?;
+    /// doc.transact(1, |tx| tx.text("notes").insert(8, " No gas."));
+    ///
+    /// let edited = json!({"title": "North depot", "notes": "Visited twice."});
+    /// let overlaps = doc.transact(2, |tx| tx.update_from("", &shape, &base, &edited))?;
+    /// assert_eq!(doc.to_string(), r#"{"notes":"Visited twice. No gas.","title":"North depot"}"#);
+    /// assert_eq!(overlaps[0].path, "/notes");
+    /// # Ok::<(), crdt::doc::ValueError>(())
+    /// ```
+    pub fn update_from<T: Serialize + DeserializeOwned>(
+        &mut self,
+        path: &str,
+        shape: &Shape,
+        base: &T,
+        edited: &T,
+    ) -> Result<Vec<Overlap>, ValueError> {
+        let (now, update) = self.begin_update::<T>(path, shape)?;
+        let merged = update.merge_form(self, [to_node(base), to_node(edited), to_node(&now)]);
+        let (merged, overlaps) = merged.map_err(|error| error.under_all(&keys_of(path)))?;
+        // The type sorts its sets, and checks that the two sides have not made a value that it could not read.
+        update.write(self, to_node(&now), reread::<T>(&merged, false))?;
+        Ok(overlaps)
+    }
+
+    /// Reads the value that an update is to change.
+    fn begin_update<'a, T: Serialize + DeserializeOwned>(
+        &self,
+        path: &'a str,
+        shape: &'a Shape,
+    ) -> Result<(T, Update<'a>), ValueError> {
+        let mut stored = self.find(path);
+        self.0.state().check()?;
+        if shape.is_declared() && path.is_empty() && self.0.depth() == 0 {
+            shape.check_view::<T>(&|| stored.clone())?;
+        }
+        let (value, reads_alias) = match self.hydrate_found(stored.as_mut(), path) {
+            Ok(read) => read,
+            Err(error) => (read_in_spite_of_error(stored.as_ref(), shape).ok_or(error)?, false),
+        };
+        Ok((value, Update { path, shape, stored, reads_alias, read: reread::<T> }))
+    }
 }
 
-fn reread<T: Serialize + DeserializeOwned>(value: &Value) -> Result<Node, ValueError> {
-    to_node(&value.hydrate::<T>()?)
+/// What an update starts with if there is no value, or if the type can read only a part of it.
+fn read_in_spite_of_error<T: DeserializeOwned>(stored: Option<&Value>, shape: &Shape) -> Option<T> {
+    let Some(stored) = stored else {
+        let empty = [Value::Map(BTreeMap::new()), Value::List(Vec::new())];
+        return empty.iter().find_map(|empty| empty.hydrate().ok());
+    };
+    if !shape.hides_unfit() {
+        return None;
+    }
+    let (value, hidden) = stored.hydrate_fitting().ok()?;
+    // If all fits, the error was about a field that has been edited under two names.
+    (!hidden.is_empty()).then_some(value)
+}
+
+fn reread<T: Serialize + DeserializeOwned>(value: &Value, hides_unfit: bool) -> Result<Node, ValueError> {
+    let read: T = if hides_unfit { value.hydrate_fitting()?.0 } else { value.hydrate()? };
+    to_node(&read)
 }
 
 /// The part of an update that does not depend on the type of the value.
@@ -152,11 +212,42 @@ struct Update<'a> {
     stored: Option<Value>,
     /// Whether `stored` lacks the name of a field, because the document has a better value under its alias.
     reads_alias: bool,
-    /// Reads a value into the user's type, and serializes that again.
-    read: fn(&Value) -> Result<Node, ValueError>,
+    /// Reads a value into the user's type, perhaps without its unfit parts, and serializes that again.
+    read: fn(&Value, bool) -> Result<Node, ValueError>,
 }
 
 impl Update<'_> {
+    fn with_shape(
+        &self,
+        node: Result<Node, ValueError>,
+        place: &dyn Fn() -> Vec<String>,
+    ) -> Result<Node, ValueError> {
+        let mut node = node?;
+        self.shape.apply_at(&mut node, place)?;
+        Ok(node)
+    }
+
+    /// What the app would write back after reading a value.
+    fn reading(&self, value: &Value, place: &dyn Fn() -> Vec<String>) -> Option<Node> {
+        self.with_shape((self.read)(value, self.shape.hides_unfit()), place).ok()
+    }
+
+    fn merge_form(
+        &self,
+        map: &MapMut<'_>,
+        versions: [Result<Node, ValueError>; 3],
+    ) -> Result<(Value, Vec<Overlap>), ValueError> {
+        let [base, mine, theirs] =
+            versions.map(|version| self.with_shape(version, &|| map.keys_to(self.path)));
+        let (base, mine, theirs) = (base?, mine?, theirs?);
+        // A struct that was deleted while its form was open may read as its defaults, which nobody has written.
+        if self.stored.is_none() && matches!(theirs, Node::Map(..)) && !base.equals(&theirs) {
+            return Err(ValueErrorKind::NotFound.into());
+        }
+        let (merged, overlaps) = form::merge(&base, &mine, &theirs)?;
+        Ok((merged.to_value(), overlaps))
+    }
+
     fn write(
         self,
         map: &mut MapMut<'_>,
@@ -166,6 +257,9 @@ impl Update<'_> {
         let keys = keys_of(self.path);
         let changed = self.changed(map, &keys, before, after).map_err(|error| error.under_all(&keys))?;
         let Some((node, mut carried)) = changed else { return Ok(()) };
+        if let Some(read_whole) = self.shape.whole().filter(|_| self.stored.is_none()) {
+            missing_parents::check(map, &keys, &node, read_whole)?;
+        }
         // An undo must not bring such a name back, because it would then count as an edit and hide the alias.
         if let Some(stored) = self.stored.as_ref().filter(|_| self.reads_alias) {
             let earlier = map.0.swap_inverses(Inverses::default());
@@ -175,7 +269,9 @@ impl Update<'_> {
         }
         let values = (self.stored.as_ref(), node);
         let moved = if self.shape.declares_anything() {
-            declared::write(map, &keys, values, self.shape, Mode::Reconcile)?
+            let place = map.keys_to(self.path);
+            let reader = |value: &Value| Some(self.reading(value, &|| place.clone())?.to_value());
+            declared::write(map, &keys, values, self.shape, Mode::Reconcile, Some(&reader))?
         } else {
             relocation::reconcile(map, &keys, values, self.shape)?
         };
@@ -193,14 +289,12 @@ impl Update<'_> {
         before: Result<Node, ValueError>,
         after: Result<Node, ValueError>,
     ) -> Result<Option<(Node, Vec<Carried>)>, ValueError> {
-        let (mut before, mut after) = (before?, after?);
-        let apply_shape = |node: &mut Node| self.shape.apply_at(node, &|| map.keys_to(self.path));
-        apply_shape(&mut after)?;
+        let place = || map.keys_to(self.path);
+        let mut before = before?;
+        let after = self.with_shape(after, &place)?;
         // The change may be what makes the value fit its shape.
-        _ = apply_shape(&mut before);
-        let reads_back = |value: &Value| {
-            (self.read)(value).is_ok_and(|mut read| apply_shape(&mut read).is_ok() && read.equals(&after))
-        };
+        _ = self.shape.apply_at(&mut before, &place);
+        let reads_back = |value: &Value| self.reading(value, &place).is_some_and(|read| read.equals(&after));
         if before.equals(&after) {
             return Ok(None);
         }

@@ -17,6 +17,7 @@ use super::namesakes::Namesakes;
 use super::records::{NewRecord, Records};
 use super::relocation;
 use super::revival::{TrashIndex, is_cut, keep_unseen, replace_copy, unseen_by_cut, was_beside};
+use super::unread::{Reader, keep_unread};
 use crate::api::edit::MapMut;
 use crate::matching::ids::other_id;
 use crate::matching::relocated::{Found, Gone};
@@ -39,13 +40,15 @@ pub(crate) fn write(
     (old, mut new): (Option<&Value>, Node),
     shape: &Shape,
     mut mode: Mode,
+    reader: Option<Reader<'_>>,
 ) -> Result<SortedSet<Keys>, ValueError> {
     new.check_depth(map.0.depth() + keys.len()).map_err(|error| error.under_all(keys))?;
     let (place, is_element) = resolve(map, keys)?;
     if is_element {
         shape.check_element(&new).map_err(|error| error.under_all(keys))?;
     }
-    let mut write = Write::begin(map, place, &mut new, shape);
+    let mut write = Write::begin(map, place, &mut new, shape, reader);
+    let replaced = old;
     let mut old = old.filter(|_| mode != Mode::Insert || !is_element);
     // Reconciling edits the record at its path, even its id, unless the new value cannot continue it.
     let is_replaced = |old: &&Value| !matches!(new, Node::Map(..)) || !new.matches(old) && new.replaces(old);
@@ -92,7 +95,7 @@ pub(crate) fn write(
     for (inner, template) in templates {
         write_template(map, &write.keys_to(&inner), &template)?;
     }
-    arrived.extend(write.finish(map, old)?);
+    arrived.extend(write.finish(map, old, replaced)?);
     Ok(arrived)
 }
 
@@ -102,15 +105,16 @@ pub(crate) fn adopt(
     keys: Keys,
     value: &Value,
     shape: &Shape,
+    reader: Option<Reader<'_>>,
 ) -> Result<(), ValueError> {
     let mut new = Node::of_value(value);
     // A record that comes back is reconciled to this value, which must therefore say where its texts and sets are.
     shape.clone().lenient().apply_at(&mut new, &Vec::new)?;
-    let mut write = Write::begin(map, keys, &mut new, shape);
+    let mut write = Write::begin(map, keys, &mut new, shape, reader);
     map.declare();
     let created = write.records.created(map.0.state(), None, &new);
     write.set_aside(map.0.state(), &mut new, created.records, true);
-    write.finish(map, None).map(drop)
+    write.finish(map, None, None).map(drop)
 }
 
 /// Moves the value at some keys to the trash, if it holds records. Returns whether it did.
@@ -119,11 +123,12 @@ pub(crate) fn delete(
     keys: Keys,
     value: &Value,
     shape: &Shape,
+    reader: Option<Reader<'_>>,
 ) -> Result<bool, ValueError> {
-    let write = Write::begin(map, keys, &mut Node::of_value(value), shape);
+    let write = Write::begin(map, keys, &mut Node::of_value(value), shape, reader);
     map.declare();
     let is_trashed = write.trash(map, value);
-    write.finish(map, None)?;
+    write.finish(map, None, Some(value))?;
     Ok(is_trashed)
 }
 
@@ -173,8 +178,9 @@ fn write_template(map: &mut MapMut<'_>, keys: &[String], template: &Node) -> Res
 }
 
 /// What is left to do for the records of one write.
-struct Write {
+struct Write<'a> {
     records: Records,
+    reader: Option<Reader<'a>>,
     /// The keys of the written value. All other keys start there.
     place: Keys,
     /// The last event before the write.
@@ -190,12 +196,22 @@ struct Returning {
     keys: Keys,
     /// The home of the record in the trash, or `None` once that has turned out to be another record.
     original: Option<Path>,
+    /// What the app has written, which is all that a new record would get.
+    written: Node,
+    /// That value, with what the app cannot read in the original.
     value: Node,
 }
 
-impl Write {
-    fn begin(map: &MapMut<'_>, place: Keys, value: &mut Node, shape: &Shape) -> Self {
+impl<'a> Write<'a> {
+    fn begin(
+        map: &MapMut<'_>,
+        place: Keys,
+        value: &mut Node,
+        shape: &Shape,
+        reader: Option<Reader<'a>>,
+    ) -> Self {
         Write {
+            reader,
             records: Records::new(shape, value, &[&map.keys_to("")[..], &place].concat()),
             place,
             start: map.0.state().next_event(0),
@@ -255,9 +271,39 @@ impl Write {
                     MapKind::Record,
                 );
                 let value = replace(record, stub);
-                self.returning.push(Returning { keys: keys.clone(), original: Some(home), value });
+                self.returning.push(Returning {
+                    keys: keys.clone(),
+                    original: Some(home),
+                    written: value.clone(),
+                    value,
+                });
             }
             self.created.push(NewRecord { keys, is_part });
+        }
+        self.keep_unread(state, new);
+    }
+
+    /// Gives the returning records what the app cannot read in their originals. `new` has their stubs.
+    fn keep_unread(&mut self, state: &State, new: &Node) {
+        let Some(reader) = self.reader.filter(|_| !self.returning.is_empty()) else { return };
+        // The app can read only the whole value, so the originals take the places of the stubs in a copy of that.
+        let mut with_originals = new.clone();
+        let mut originals = Vec::new();
+        for record in &mut self.returning {
+            let Some(stored) = record.original.as_ref().and_then(|home| state.value_of(home)) else {
+                continue;
+            };
+            if let Some(stub) = with_originals.below_mut(&record.keys) {
+                *stub = Node::of_value(&stored);
+            }
+            originals.push((record, stored));
+        }
+        let Some(reading) = reader(&with_originals.to_value()) else { return };
+        let read = Namesakes::of(&reading, &self.records);
+        for (record, stored) in originals {
+            if let Some(read) = self.records.id(&stored).and_then(|(_, id)| read.only(id, &record.value)) {
+                keep_unread(&mut record.value, read, &stored, &self.records.shape().below(&record.keys));
+            }
         }
     }
 
@@ -272,8 +318,14 @@ impl Write {
             || is_cut(state, original, &returning.value, self.records.shape())
     }
 
-    /// Returns the keys of the records that have come back.
-    fn finish(mut self, map: &mut MapMut<'_>, old: Option<&Value>) -> Result<Vec<Keys>, ValueError> {
+    /// Returns the keys of the records that have come back. `old` is the value that the write has edited, and `replaced`
+    /// is what was in its place in any case.
+    fn finish(
+        mut self,
+        map: &mut MapMut<'_>,
+        old: Option<&Value>,
+        replaced: Option<&Value>,
+    ) -> Result<Vec<Keys>, ValueError> {
         let mut returning = std::mem::take(&mut self.returning);
         for record in &mut returning {
             let original = record.original.take();
@@ -285,9 +337,9 @@ impl Write {
         for NewRecord { keys, is_part } in &self.created {
             let Some(home) = self.home(map, keys) else { continue };
             // A record goes to the trash with all that is in it. One in place of a plain value has to give that back.
-            let replaced = old.and_then(|old| old.pointer_by(keys.iter().map(Into::into)));
+            let earlier = old.and_then(|old| old.pointer_by(keys.iter().map(Into::into)));
             if !outermost.is_some_and(|outer| keys.starts_with(outer))
-                && replaced.and_then(Value::as_scalar).is_none()
+                && earlier.and_then(Value::as_scalar).is_none()
             {
                 // A stub is nothing that a user would want back.
                 if returning.iter().all(|record| record.keys != *keys || record.original.is_none()) {
@@ -304,7 +356,9 @@ impl Write {
         // A returning record may shift the indices of the other stubs.
         let stubs: Vec<_> = returning.iter().map(|record| self.home(map, &record.keys)).collect();
         let mut returned = Vec::new();
-        for (Returning { keys: inner, original, mut value }, stub) in returning.into_iter().zip(stubs) {
+        for (Returning { keys: inner, original, written, mut value }, stub) in
+            returning.into_iter().zip(stubs)
+        {
             // If no record comes back, or it cannot go there, the stub gets the value.
             let Some(mut home) = stub else { continue };
             if let Some(original) = original {
@@ -313,6 +367,8 @@ impl Write {
                 if replace_copy(&mut map.0, &home, &original).is_some() {
                     home = original;
                 }
+            } else {
+                value = written;
             }
             let mut record = MapMut(map.0.at(&home));
             let stored = record.value();
@@ -322,11 +378,12 @@ impl Write {
                 (Some(&stored), value),
                 &self.records.shape().below(&inner),
                 Mode::Reconcile,
+                None,
             )?;
             returned.push(self.keys_to(&inner));
         }
 
-        replace_earlier_copies(map, &self.records, self.start)?;
+        replace_earlier_copies(map, &self.records, self.start, &|| self.reader?(replaced?))?;
         for home in homes {
             map.0.new_records().add(home);
         }

@@ -3,27 +3,32 @@
 //! Nothing in the two writes says that they belong together, and two records may have one id by design. So the
 //! original takes the place of its copy only if the copy is still just that.
 
+use std::cell::LazyCell;
+
 use crdt_core::context::DotRanges;
 use crdt_core::{Dot, Span};
 
 use super::namesakes::Namesakes;
 use super::records::Records;
 use super::revival::{TrashIndex, is_copy_of, is_edited, keep_unseen, replace_copy, would_gain_fields};
+use super::unread::keep_unread;
 use crate::api::doc::new_records::NewRecord;
 use crate::api::edit::MapMut;
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::state::State;
 use crate::state::path::Path;
+use crate::value::Value;
 use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
 
 /// Puts each record that a write has deleted in place of the copy that an earlier write has made of it. `start` is the
-/// last event before the write.
+/// last event before the write, and `read_old` gives what the app reads from the value that it has replaced.
 pub(super) fn replace_earlier_copies(
     map: &mut MapMut<'_>,
     records: &Records,
     start: Dot,
+    read_old: &dyn Fn() -> Option<Value>,
 ) -> Result<(), ValueError> {
     let state = map.0.state();
     let events = Span { replica: start.replica, after: start.seq, to: state.next_event(0).seq };
@@ -32,6 +37,8 @@ pub(super) fn replace_earlier_copies(
         return Ok(());
     }
     let copies = map.0.new_records().all();
+    let reading = LazyCell::new(read_old);
+    let read = LazyCell::new(|| reading.as_ref().map(|reading| Namesakes::of(reading, records)));
     let mut drags = Vec::new();
     for (age, copy) in copies.iter().enumerate() {
         let state = map.0.state();
@@ -45,6 +52,10 @@ pub(super) fn replace_earlier_copies(
         if is_later || !is_untouched(state, copy, &original) {
             continue;
         }
+        let Some(stored) = state.value_of(&original) else { continue };
+        if let Some(read) = read.as_ref().and_then(|read| read.only(id.1, &new)) {
+            keep_unread(&mut new, read, &stored, &Shape::new());
+        }
         let mut written = Vec::new();
         state.for_each_event(&copy.home, &mut |event| written.push(event));
         let late = written.into_iter().min().and_then(|read_at| state.graph().unseen_by(read_at));
@@ -52,7 +63,6 @@ pub(super) fn replace_earlier_copies(
         keep_unseen(state, &original, &mut new, &late.collect());
         // Within one transaction, the app may also change what it drags, such as the status of a card.
         let is_one_action = copy.end.is_none();
-        let Some(stored) = state.value_of(&original) else { continue };
         if (is_one_action || is_copy_of(&new, &stored)) && !would_gain_fields(&new, &stored, records.shape())
         {
             drags.push((copy, original, id.1.clone(), new));

@@ -214,7 +214,9 @@ impl<'de> Deserializer<'de> for Reader<'de, '_> {
         // An enum that is the whole document cannot be replaced as one value, so it may have several keys.
         let known = map.iter().find(|(name, _)| variants.contains(&name.as_str()));
         match known.or(map.first_key_value()) {
-            Some((name, content)) => visitor.visit_enum(Variant { name, content: self.child(content)? }),
+            Some((name, content)) => {
+                visitor.visit_enum(Variant { name, content: self.child(content)?, is_known: known.is_some() })
+            }
             None => self.deserialize_any(visitor),
         }
     }
@@ -333,6 +335,7 @@ impl<'de> Deserializer<'de> for KeyReader<'de> {
 struct Variant<'de, 'a> {
     name: &'de str,
     content: Reader<'de, 'a>,
+    is_known: bool,
 }
 
 impl<'de> de::EnumAccess<'de> for Variant<'de, '_> {
@@ -348,7 +351,8 @@ impl<'de> de::VariantAccess<'de> for Variant<'de, '_> {
     type Error = ValueError;
 
     fn unit_variant(self) -> Result<(), ValueError> {
-        self.newtype_variant()
+        // `#[serde(other)]` stands for the variants that the type does not know, whatever they hold.
+        if self.is_known { self.newtype_variant() } else { Ok(()) }
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, ValueError> {

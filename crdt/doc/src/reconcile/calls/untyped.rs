@@ -1,0 +1,61 @@
+//! The steps of [`update`](MapMut::update) and [`update_from`](MapMut::update_from) for languages that have types of their
+//! own, and pass plain values.
+
+use super::put;
+use crate::api::edit::MapMut;
+use crate::reconcile::changes;
+use crate::reconcile::form::{self, Overlap};
+use crate::reconcile::moves::unread::Reader;
+use crate::reconcile::shape::Shape;
+use crate::reconcile::write::Mode;
+use crate::value::Value;
+use crate::value::convert::ValueError;
+use crate::value::convert::node::Node;
+use crate::value::convert::serialize::to_node;
+
+/// A value as an app has it, with a shape that names its texts, counters, sets and variants.
+#[derive(Clone, Debug)]
+pub struct Reading(Node);
+
+impl Reading {
+    /// # Errors
+    /// A rule of the shape cannot apply.
+    pub fn new(value: &Value, shape: &Shape) -> Result<Self, ValueError> {
+        let mut node = Node::of_value(value);
+        shape.apply_at(&mut node, &Vec::new)?;
+        Ok(Reading(node))
+    }
+}
+
+/// Returns `stored` with only the changes that the app has made. `now` is what the app reads from `stored`, and `edited` is
+/// what it has made of that, or of an earlier reading `base`.
+///
+/// # Errors
+/// Those of [`MapMut::update_from`] that concern the base.
+pub fn merge_readings(
+    stored: &Value,
+    now: &Reading,
+    base: Option<&Reading>,
+    edited: Reading,
+) -> Result<(Value, Vec<Overlap>), ValueError> {
+    let (after, overlaps) = match base {
+        Some(base) => form::merge(&base.0, &edited.0, &now.0)?,
+        None => (edited.0, Vec::new()),
+    };
+    Ok((changes::apply_as_read(stored, &now.0, &after), overlaps))
+}
+
+impl MapMut<'_> {
+    /// Like [`reconcile_with`](Self::reconcile_with), for an app that may have read less than is stored in the records that
+    /// it drags.
+    #[doc(hidden)]
+    pub fn reconcile_as_read(
+        &mut self,
+        path: &str,
+        value: &Value,
+        shape: &Shape,
+        reader: Option<Reader<'_>>,
+    ) -> Result<(), ValueError> {
+        put::write(self, path, to_node(value), shape, Mode::Reconcile, reader)
+    }
+}

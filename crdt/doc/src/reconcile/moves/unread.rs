@@ -1,0 +1,39 @@
+//! Keeps what an app cannot read in a record that it drags by writing its value elsewhere.
+//!
+//! Say that a later release has stored the severity "critical", which this one reads as "low". The app pastes "low", but
+//! has not changed it. So the pasted value is compared with what the app would read from the original.
+
+use crate::reconcile::changes;
+use crate::reconcile::shape::Shape;
+use crate::value::Value;
+use crate::value::convert::node::{MapKind, Node};
+
+/// Returns what the app reads from a stored value at the place of a write, in the form in which it writes that back.
+pub type Reader<'a> = &'a dyn Fn(&Value) -> Option<Value>;
+
+/// Gives the fields of a `written` record what they have in the `stored` one, as far as the app has not changed what it
+/// has `read` from that. `shape` is that of the record.
+pub(super) fn keep_unread(written: &mut Node, read: &Value, stored: &Value, shape: &Shape) {
+    let (Node::Map(fields, _, kind), Value::Map(read), Value::Map(stored)) = (written, read, stored) else {
+        return;
+    };
+    // Another variant may need a field that this one can do without.
+    if let MapKind::Tagged(tag) | MapKind::Convertible { tag, .. } = kind
+        && fields.get(tag).map(Node::to_value).as_ref() != read.get(tag)
+    {
+        return;
+    }
+    for (key, read) in read {
+        let Some(field) = fields.get_mut(key) else { continue };
+        match stored.get(key) {
+            Some(stored) if stored == read => {}
+            Some(stored) => {
+                *field = Node::of_value(&changes::apply_as_read(stored, &Node::of_value(read), field));
+                // The rules pass over a value of another type, and so cannot fail.
+                _ = shape.below(std::slice::from_ref(key)).lenient().apply_at(field, &Vec::new);
+            }
+            None if field.to_value() == *read => _ = fields.remove(key),
+            None => {}
+        }
+    }
+}
