@@ -6,12 +6,24 @@ import { idRule } from './generated/bindings.js'
 /** Among which records an id has to tell one from the others. The field `key` counts only in a collection. */
 export type IdScope = 'document' | 'collection'
 
-/** The id fields of each scope, best first, and the values that are no ids. They are read once the module is loaded. */
-let rule: (Record<IdScope, string[]> & { unassigned: unknown[] }) | undefined
+/** The id fields of each scope, best first, and the values that are no ids. */
+type IdRule = Record<IdScope, string[]> & { unassigned: unknown[] }
+
+/** It is read once the module is loaded. */
+let loadedRule: IdRule | undefined
+
+function loadRule(): IdRule {
+  return (loadedRule ??= idRule() as IdRule)
+}
+
+/** Whether a field of this name can be the id of a record in any scope. */
+export function isIdField(name: string): boolean {
+  return loadRule().collection.includes(name)
+}
 
 export function idOf(value: unknown, scope: IdScope): unknown {
   if (!isPlainObject(value)) return undefined
-  rule ??= idRule() as NonNullable<typeof rule>
+  const rule = loadRule()
   for (const field of rule[scope]) {
     const id = value[field]
     if (id !== undefined && !rule.unassigned.includes(id)) return id

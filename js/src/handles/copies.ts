@@ -36,12 +36,13 @@ export function copyToIndex(
   })
 }
 
-/** Returns the address of the copy. */
+/** Returns the address of the copy. `deleteOld` deletes the value that the key has, by the rules of the map's handle. */
 export function copyToKey(
   source: unknown,
-  map: Handle<unknown> & { delete(key: string): void },
+  map: Handle<unknown>,
   key: string,
   options: CopyOptions,
+  deleteOld: () => void,
 ): string {
   const destination = below(map, key)
   const { path = '' } = checkMovable(source)
@@ -51,7 +52,7 @@ export function copyToKey(
   const { newId = defaultId } = checkOptions(options, ['newId'])
   return copy(source, map, newId, (excerpt, ids) => {
     const { raw } = map.engine
-    if (raw.isDeclared() && raw.exists(destination)) map.delete(key)
+    if (raw.isDeclared() && raw.exists(destination)) deleteOld()
     excerpt.write(raw, destination, undefined, ids)
     return raw.anchored(new Locator(raw.recordAddress(destination)))
   })

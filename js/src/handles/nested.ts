@@ -123,7 +123,8 @@ export class MapHandle extends Handle<Record<string, Value>> {
    * records in it get new ids. `SyncedDoc.copyWithAttachments` also copies the attached files.
    */
   copyHere<Source extends Movable>(key: string, source: Source, options: CopyOptions = {}): CopyOf<Source> {
-    return openCopy(source, this.engine, copyToKey(source, this, key, options))
+    const address = copyToKey(source, this, key, options, this.delete.bind(this, key))
+    return openCopy(source, this.engine, address)
   }
 
   /** Deletes a key, together with concurrent edits inside its value. In a declared document, records go to the trash instead. */

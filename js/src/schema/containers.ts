@@ -15,10 +15,11 @@ export function checkElements<Init>(
   element: Behaviour<unknown, Init, unknown>,
   input: unknown,
   name: string,
+  hasStoredKeys?: boolean,
 ): Init[] {
   const checked: Init[] = []
   for (const value of checkArray(input, name))
-    checked.push(element.check(value, `${name}[${String(checked.length)}]`))
+    checked.push(element.check(value, `${name}[${String(checked.length)}]`, hasStoredKeys))
   return checked
 }
 

@@ -18,6 +18,7 @@ import type { Declaration } from './declaration.js'
 import { adopt, putDeclared } from './declared.js'
 import { reconcile } from './reconcile.js'
 import { declaredRules } from './records.js'
+import { storedKeyOf } from './renaming.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Records, Schema } from './schema.js'
 import { checkDepth } from './varying.js'
 
@@ -105,7 +106,8 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
 
   /** The handle for a key. */
   at<Key extends keyof Of & string>(key: Key): HandleOf<Of[Key]> {
-    return this.field(key).behaviour.open(this.engine, this.address + segment(key), this.declaration)
+    const address = this.address + segment(this.storedKey(key))
+    return this.field(key).behaviour.open(this.engine, address, this.declaration)
   }
 
   /**
@@ -117,22 +119,24 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
     const { kind, behaviour } = this.field(key)
+    const storedKey = this.storedKey(key)
     checkDepth(this, 1, behaviour, value, key)
     if (this.records === undefined && kind !== 'keyed' && behaviour.parts?.hasMovables === false) {
       // An object, record or list that has content is written as a whole, and needs no checked copy.
       const { bytes, hasContent } = packTyped(behaviour, value, key)
       if (hasContent) {
         withMoves(this, this.schema, () => {
-          putPacked(this.untyped, key, bytes)
+          putPacked(this.untyped, storedKey, bytes)
         })
         return
       }
     }
     const checked = behaviour.check(value, key)
     withMoves(this, this.schema, () => {
-      if (this.records !== undefined) putDeclared(this.untyped, key, behaviour, checked, this.records)
-      else if (behaviour.parts?.hasMovables) reconcile(this.engine, below(this, key), behaviour, checked)
-      else behaviour.replace(this.untyped, key, checked)
+      if (this.records !== undefined) putDeclared(this.untyped, storedKey, behaviour, checked, this.records)
+      else if (behaviour.parts?.hasMovables)
+        reconcile(this.engine, below(this, storedKey), behaviour, checked)
+      else behaviour.replace(this.untyped, storedKey, checked)
     })
   }
 
@@ -149,7 +153,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** Like `MapHandle.moveHere`, for a container with the schema of this key. */
   moveHere<Key extends keyof Of & string>(key: Key, source: SourceFor<Of[Key]>): HandleOf<Of[Key]> {
     checkFits(source, this.at(key))
-    const address = declaring(this, () => moveToKey(source, this, key))
+    const address = declaring(this, () => moveToKey(source, this, this.storedKey(key)))
     return this.field(key).behaviour.open(this.engine, address, this.declaration)
   }
 
@@ -160,20 +164,22 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
     options: CopyOptions = {},
   ): HandleOf<Of[Key]> {
     checkFits(source, this.at(key))
-    const address = declaring(this, () => copyToKey(source, this, key, options))
+    const deleteOld = this.delete.bind(this, key)
+    const address = declaring(this, () => copyToKey(source, this, this.storedKey(key), options, deleteOld))
     return this.field(key).behaviour.open(this.engine, address, this.declaration)
   }
 
   /** Deletes a key, together with concurrent edits inside its value. With a declared schema, records go to the trash instead. */
   delete(key: keyof Of & string): void {
     const { behaviour } = this.field(key)
+    const storedKey = this.storedKey(key)
     withMoves(this, this.schema, () => {
-      if (this.records === undefined || !this.untyped.has(key)) {
-        this.untyped.delete(key)
+      if (this.records === undefined || !this.untyped.has(storedKey)) {
+        this.untyped.delete(storedKey)
         return
       }
-      const rules = declaredRules(behaviour, this.records, () => [this.untyped.get(key)])
-      deleteValue(this.engine, below(this, key), rules)
+      const rules = declaredRules(behaviour, this.records, () => [this.untyped.get(storedKey)])
+      deleteValue(this.engine, below(this, storedKey), rules)
     })
   }
 
@@ -200,6 +206,11 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   protected field(key: string): Schema {
     return this.fieldAt(checkString(key, 'key'))
   }
+
+  /** @internal */
+  storedKey(key: string): string {
+    return storedKeyOf(key, this.field(key))
+  }
 }
 
 export type ObjectContent<Of extends Fields> = { -readonly [Key in keyof Of]: Infer<Of[Key]> }
@@ -209,7 +220,7 @@ export type ObjectInit<Of extends Fields> = { readonly [Key in keyof Of]?: InitO
 /** A map with fixed fields. A field that nobody has written reads as empty, or as its default. */
 export class ObjectHandle<Of extends Fields> extends KeyedHandle<Of, ObjectContent<Of>> {
   get<Key extends keyof Of & string>(key: Key): Infer<Of[Key]> {
-    return this.field(key).behaviour.read(this.untyped.get(key))
+    return this.field(key).behaviour.read(this.untyped.get(this.storedKey(key)))
   }
 }
 

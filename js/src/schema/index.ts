@@ -17,5 +17,6 @@ export {
 } from './leaves.js'
 export { declared, list, movable, object, optional, record, template, tree } from './nested.js'
 export { bigint, boolean, bytes, date, nullable, number, oneOf, string } from './plain.js'
+export { storedAs } from './renaming.js'
 export { union, type UnionSchema } from './union.js'
 export type { UnionHandle, UnknownVariant } from './union-handle.js'

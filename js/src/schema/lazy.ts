@@ -28,12 +28,12 @@ export function lazy<Inner extends MapSchema>(getSchema: () => Inner): Inner {
     }
   }
 
-  const check = (input: unknown, name: string): unknown => {
+  const check = (input: unknown, name: string, hasStoredKeys?: boolean): unknown => {
     if (nesting >= MAX_DEPTH)
       throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
     nesting++
     try {
-      return inner().check(input, name)
+      return inner().check(input, name, hasStoredKeys)
     } finally {
       nesting--
     }

@@ -26,7 +26,9 @@ import {
 } from './handles.js'
 import { Declaration, recordsOf } from './declaration.js'
 import { DescribedParts } from './parts.js'
+import { byStoredKeys, guardOfIds, storedKeyOf } from './renaming.js'
 import {
+  checkField,
   checkSchema,
   Schema,
   type Behaviour,
@@ -44,17 +46,20 @@ function entriesOf(input: unknown, name: string): [string, unknown][] {
   return Object.entries(input).filter(([, value]) => value !== undefined)
 }
 
-/** Checks the properties that are not undefined, and returns their copies. */
+/** Checks the properties that are not undefined, and returns their copies under their stored keys. */
 function checkEntries(
   input: unknown,
   name: string,
   fieldAt: (key: string) => Schema,
+  hasStoredKeys?: boolean,
 ): Record<string, unknown> {
   if (!isPlainObject(input)) throw wrongType(name, 'a plain object', input)
   const checked = {}
   for (const key of Object.keys(input)) {
     const value = input[key]
-    if (value !== undefined) setEntry(checked, key, fieldAt(key).behaviour.check(value, `${name}.${key}`))
+    if (value === undefined) continue
+    const field = fieldAt(key)
+    setEntry(checked, storedKeyOf(key, field), field.behaviour.check(value, `${name}.${key}`, hasStoredKeys))
   }
   return checked
 }
@@ -144,6 +149,15 @@ function noField(key: string): TypeError {
   return new TypeError(`the schema has no field ${JSON.stringify(key)}`)
 }
 
+/** Finds a field by its key, or throws. */
+function lookupIn(fields: ReadonlyMap<string, Schema>): (key: string) => Schema {
+  return (key) => {
+    const field = fields.get(key)
+    if (field === undefined) throw noField(key)
+    return field
+  }
+}
+
 export type ObjectSchema<Of extends Fields> = Schema<
   ObjectContent<Of>,
   ObjectInit<Of>,
@@ -154,15 +168,20 @@ export type ObjectSchema<Of extends Fields> = Schema<
 /** A map with fixed fields, like a struct in Rust. It leaves alone the keys that it does not know. */
 export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
   const all = new Map(
-    entriesOf(fields, 'fields').map(([key, field]) => [key, checkSchema(field, `fields.${key}`)]),
+    entriesOf(fields, 'fields').map(([key, field]) => [key, checkField(field, `fields.${key}`)]),
   )
-  const fieldAt = (key: string): Schema => {
-    const field = all.get(key)
-    if (field === undefined) throw noField(key)
-    return field
-  }
-  const inOrder = Array.from(all, ([key, { behaviour }], number) => ({ key, behaviour, number }))
+  const allStored = byStoredKeys(all)
+  const fieldAt = lookupIn(all)
+  const storedFieldAt = lookupIn(allStored)
+  const guardIds = guardOfIds(all)
+  const inOrder = Array.from(all, ([key, field], number) => ({
+    key,
+    storedKey: storedKeyOf(key, field),
+    behaviour: field.behaviour,
+    number,
+  }))
   const numbers = new Map(inOrder.map(({ key, number }) => [key, number]))
+  const storedNumbers = new Map(inOrder.map(({ storedKey, number }) => [storedKey, number]))
   // A copy of this has the fields in the order of the schema, in whatever order they are assigned.
   const blank = Object.fromEntries<unknown>(inOrder.map(({ key }) => [key, undefined]))
   const schema: ObjectSchema<Of> = new Schema('map', {
@@ -170,21 +189,23 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
     varies: inOrder.some(({ behaviour }) => behaviour.varies),
     parts: new DescribedParts({
       areAlike: false,
-      keys: [...all.keys()],
-      at: (key) => all.get(key)?.behaviour,
+      keys: [...allStored.keys()],
+      at: (key) => allStored.get(key)?.behaviour,
       fields: inOrder.map(({ behaviour }) => behaviour),
     }),
     fields: all,
     accepts: isPlainObject,
     read: (stored, readPart = readAnew) => {
       const [entries, content] = [isPlainObject(stored) ? stored : {}, {}]
-      for (const { key, behaviour } of inOrder)
-        setEntry(content, key, readPart(behaviour, Object.hasOwn(entries, key) ? entries[key] : undefined))
+      for (const { key, storedKey, behaviour } of inOrder) {
+        const value = Object.hasOwn(entries, storedKey) ? entries[storedKey] : undefined
+        setEntry(content, key, readPart(behaviour, value))
+      }
       return content as ObjectContent<Of>
     },
     packLayout: (out) => {
       out.byte(Tag.Object).length(inOrder.length)
-      for (const { key, behaviour } of inOrder) packLayout(behaviour, out.string(key))
+      for (const { storedKey, behaviour } of inOrder) packLayout(behaviour, out.string(storedKey))
     },
     unpack: (from) => {
       const content = { ...blank }
@@ -199,31 +220,39 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       }
       return content as ObjectContent<Of>
     },
-    check: (input, name) => checkEntries(input, name, fieldAt),
-    open: (engine, address, declaration) =>
-      new ObjectHandle<Of>(engine, address, schema, fieldAt, declaration),
+    check: (input, name, hasStoredKeys) => {
+      guardIds()
+      return checkEntries(input, name, hasStoredKeys ? storedFieldAt : fieldAt, hasStoredKeys)
+    },
+    open: (engine, address, declaration) => {
+      guardIds()
+      return new ObjectHandle<Of>(engine, address, schema, fieldAt, declaration)
+    },
     addRules: (input, pattern, rules) => {
       for (const [key, value] of Object.entries(input))
-        fieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
+        storedFieldAt(key).behaviour.addRules(value, pattern + segment(key), rules)
     },
     pack: (input: unknown, out, name) => {
       if (!isPlainObject(input)) throw wrongType(name ?? '', 'a plain object', input)
+      guardIds()
+      // Input without a name has been checked, which has given it the stored keys.
+      const numbersOfKeys = name === undefined ? storedNumbers : numbers
       // The fields are written in the order of the schema, so that equal input gives equal events.
       const values = new Array<unknown>(inOrder.length)
       let count = 0
       for (const key of Object.keys(input)) {
         const value = input[key]
         if (value === undefined) continue
-        const number = numbers.get(key)
+        const number = numbersOfKeys.get(key)
         if (number === undefined) throw noField(key)
         values[number] = value
         count++
       }
       const emptyFlag = beginMap(out, false, count)
       let hasContent = false
-      for (const { key, behaviour, number } of inOrder) {
+      for (const { key, storedKey, behaviour, number } of inOrder) {
         if (values[number] === undefined) continue
-        out.string(key)
+        out.string(storedKey)
         if (packPart(behaviour, values[number], out, nameOf(key, name))) hasContent = true
       }
       out.setByte(emptyFlag, Number(!hasContent))
@@ -231,7 +260,7 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
     },
     replace: replaceCollection,
     fill: (map, key, input) => {
-      fillEntries(map, key, input, fieldAt)
+      fillEntries(map, key, input, storedFieldAt)
     },
   })
   return schema
@@ -280,7 +309,7 @@ export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> 
         }
       })
     },
-    check: (input, name) => checkEntries(input, name, () => entry),
+    check: (input, name, hasStoredKeys) => checkEntries(input, name, () => entry, hasStoredKeys),
     open: (engine, address, declaration) =>
       new RecordHandle<Entry>(engine, address, schema, () => entry, declaration),
     addRules: (input, pattern, rules) => {
@@ -369,7 +398,7 @@ export function list<Element extends ElementSchema>(element: Element): ListSchem
       for (let count = from.length(); count > 0; count--) elements.push(from.typed(behaviour))
       return elements
     },
-    check: (input, name) => checkElements(behaviour, input, name),
+    check: (input, name, hasStoredKeys) => checkElements(behaviour, input, name, hasStoredKeys),
     open: (engine, address, declaration) =>
       new TypedListHandle(engine, address, schema, element, declaration),
     addRules: (input, pattern, rules) => {
@@ -424,7 +453,7 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
     accepts,
     read: (stored, readPart = readAnew) =>
       accepts(stored) ? stored.map((row) => readPart(rowReader, row)) : [],
-    check: (input, name) => {
+    check: (input, name, hasStoredKeys) => {
       let deepest = 0
       return Array.from(checkArray(input, name), (row, index) => {
         const rowName = `${name}[${String(index)}]`
@@ -432,7 +461,7 @@ export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
         const depth = checkIndex(row.depth, `${rowName}.depth`)
         if (depth > deepest) throw new RangeError(`${rowName} has no parent at depth ${String(depth - 1)}`)
         deepest = depth + 1
-        return { depth, data: behaviour.check(row.data, `${rowName}.data`) }
+        return { depth, data: behaviour.check(row.data, `${rowName}.data`, hasStoredKeys) }
       })
     },
     open: (engine, address, declaration) => new TypedTreeHandle(engine, address, schema, data, declaration),

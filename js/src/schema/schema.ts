@@ -20,7 +20,7 @@ export interface Parts {
   readonly areAlike: boolean
   /** Whether one of them, or something in one, is movable. */
   readonly hasMovables: boolean
-  /** The keys of the fields, or `*` if all are alike. */
+  /** The stored keys of the fields, or `*` if all are alike. */
   readonly keys: readonly string[]
   readonly at: (key: string) => Behaviour<unknown, unknown, unknown> | undefined
   /** The schemas directly below. */
@@ -57,7 +57,7 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   /** Only the outermost field of a declared schema has this. */
   readonly records?: Records | undefined
   readonly parts?: Parts | undefined
-  /** The fields, if this is an object. */
+  /** The fields by their names in the app, if this is an object. */
   readonly fields?: ReadonlyMap<string, Schema>
   /** Whether a stored value has this type. Its parts need not. */
   accepts(stored: unknown): boolean
@@ -67,8 +67,11 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   packLayout?(out: Packer): void
   /** The reader of each entry, if this is a record. */
   readonly entry?: EntryReader
-  /** Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call writes nothing. */
-  check(input: unknown, name: string): Init
+  /**
+   * Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call
+   * writes nothing. The input has the app's names for fields, unless `hasStoredKeys` is set.
+   */
+  check(input: unknown, name: string, hasStoredKeys?: boolean): Init
   open(engine: Engine, address: string, declaration?: Declaration): Typed
   /** Adds the rules, by their patterns, with which initial content gets this type. Throws if initial content cannot have it. */
   addRules(input: Init, pattern: string, rules: Map<string, string>): void
@@ -90,11 +93,17 @@ export class Schema<Content = unknown, Init = unknown, Typed = unknown, Is exten
   readonly kind: Is
   /** @internal */
   readonly behaviour: Behaviour<Content, Init, Typed>
+  /**
+   * The key that `storedAs` has given this field of an object.
+   * @internal
+   */
+  readonly storedKey: string | undefined
 
   /** @internal */
-  constructor(kind: Is, behaviour: Behaviour<Content, Init, Typed>) {
+  constructor(kind: Is, behaviour: Behaviour<Content, Init, Typed>, storedKey?: string) {
     this.kind = kind
     this.behaviour = behaviour
+    this.storedKey = storedKey
   }
 
   /**
@@ -132,6 +141,12 @@ export type ElementSchema = Schema<unknown, unknown, unknown, Exclude<Kind, 'key
 
 export type MapSchema = Schema<unknown, unknown, unknown, 'map'>
 
+/** Checks a field of an object, which alone may have a stored key. */
+export function checkField(field: unknown, name: string): Schema {
+  if (!(field instanceof Schema)) throw wrongType(name, 'a schema', field)
+  return field as Schema
+}
+
 export function checkSchema(
   schema: unknown,
   name: string,
@@ -140,6 +155,9 @@ export function checkSchema(
 ): Schema {
   if (!(schema instanceof Schema)) throw wrongType(name, expected, schema)
   const checked = schema as Schema
+  // Anywhere else the key would have no effect, and the field would silently be stored under its new name.
+  if (checked.storedKey !== undefined)
+    throw new TypeError(`${name} cannot use storedAs, which must go around a whole field of an object`)
   if (kinds?.includes(checked.kind) === false) throw new TypeError(`${name} must be ${expected}`)
   return checked
 }

@@ -43,16 +43,16 @@ export function union<Tag extends string, Of extends VariantSchemas>(
   const contested = contestedFields(allParts)
   const variantOf = (value: unknown) => (isPlainObject(value) ? tagged.get(value[tag]) : undefined)
 
-  const check = (input: unknown, name: string): unknown => {
+  const check = (input: unknown, name: string, hasStoredKeys?: boolean): unknown => {
     if (!isPlainObject(input)) throw wrongType(name, 'a plain object', input)
     const variant = variantOf(input)
-    if (variant !== undefined) return variant.check(input, name)
+    if (variant !== undefined) return variant.check(input, name, hasStoredKeys)
     const isUnknown = input[tag] === null && isPlainObject(input[UNKNOWN])
     if (!isUnknown)
       throw wrongType(`${name}.${tag}`, `one of ${JSON.stringify([...tagged.keys()])}`, input[tag])
     const stored = checkValue(input[UNKNOWN], `${name}.${UNKNOWN}`)
     // The value may have been read with an older schema, which lacks this variant.
-    return variantOf(stored)?.check(stored, `${name}.${UNKNOWN}`) ?? stored
+    return variantOf(stored)?.check(stored, `${name}.${UNKNOWN}`, true) ?? stored
   }
 
   const field: Field = {
@@ -95,11 +95,11 @@ export function union<Tag extends string, Of extends VariantSchemas>(
 
 function withTag(variant: unknown, tag: string, name: string): Field {
   const { behaviour } = checkSchema(variant, `variants.${name}`, 'an object schema', ['map'])
-  const { fields } = behaviour
+  const { fields, parts } = behaviour
   if (fields === undefined) throw new TypeError(`variants.${name} must be an object schema`)
   if (behaviour.isMovable === true || behaviour.intent !== undefined)
     throw new TypeError(`variants.${name} cannot be movable or a template; wrap the union instead`)
-  if (fields.has(tag))
+  if (fields.has(tag) || parts?.at(tag) !== undefined)
     throw new TypeError(
       `variants.${name} must not have the field ${JSON.stringify(tag)}, which the union adds`,
     )

@@ -1,7 +1,7 @@
 // Makes an action on a document through typed handles, and saves and loads one.
 import { Doc, schema as s } from '@sync-daemon/crdt'
-import { copyOf, pointer, valueAt } from './action.mjs'
-import { isCollection, isUnion, typeAt, VARIANTS } from './schema.mjs'
+import { copyOf, isContainer, pointer, valueAt } from './action.mjs'
+import { FIELDS, isCollection, isUnion, typeAt, VARIANTS } from './schema.mjs'
 
 /** Each way to store a document, as a function that returns the loaded one. */
 export const FORMS = {
@@ -21,10 +21,12 @@ export class App {
   /** A type that is used twice has one schema, as in an app. */
   #schemas = new Map()
   #namesMovables
+  #renamesFields
 
-  constructor(type, { isDeclared, namesMovables }) {
+  constructor(type, { isDeclared, namesMovables, renamesFields }) {
     this.type = type
     this.#namesMovables = namesMovables
+    this.#renamesFields = renamesFields
     this.schema = isDeclared ? s.declared(this.#schemaOf(type)) : this.#schemaOf(type)
   }
 
@@ -35,6 +37,23 @@ export class App {
 
   #memberSchemaOf(type) {
     return this.#namesMovables && type.hasId ? s.movable(this.#schemaOf(type)) : this.#schemaOf(type)
+  }
+
+  #fieldOf(name, type) {
+    return this.#renamesFields ? s.storedAs(this.#storedKey(name), this.#schemaOf(type)) : this.#schemaOf(type)
+  }
+
+  /** An app that renames its fields stores them in capitals, except for ids and tags. */
+  #storedKey(key) {
+    const isRenamed = this.#renamesFields && FIELDS.includes(key) && !['id', 'kind'].includes(key)
+    return isRenamed ? key.toUpperCase() : key
+  }
+
+  /** Gives a stored value the app's names for its fields. */
+  named(value) {
+    if (!this.#renamesFields || !isContainer(value)) return value
+    if (Array.isArray(value)) return value.map(element => this.named(element))
+    return Object.fromEntries(Object.entries(value).map(([key, part]) => [key.toLowerCase(), this.named(part)]))
   }
 
   #build(type) {
@@ -49,7 +68,7 @@ export class App {
     }
     const objectOf = variant => {
       const names = Object.keys(type.fields).filter(name => name === variant || !VARIANTS.includes(name))
-      const fields = Object.fromEntries(names.map(name => [name, this.#schemaOf(type.fields[name])]))
+      const fields = Object.fromEntries(names.map(name => [name, this.#fieldOf(name, type.fields[name])]))
       return s.object(type.hasId ? { id: s.string(), ...fields } : fields)
     }
     return isUnion(type) ? s.union('kind', Object.fromEntries(VARIANTS.map(variant => [variant, objectOf(variant)]))) : objectOf()
@@ -64,7 +83,7 @@ export class App {
     const open = path => this.#handleAt(doc, path, action.findsRecord ? before : undefined)
     const { edit, path, way } = action
     const values = { before, after }
-    if (edit === 'overwrite') this.#overwrite(inVariant(open(path.slice(0, -1))), path.at(-1), way)
+    if (edit === 'overwrite') this.#overwrite(inVariant(open(path.slice(0, -1))), this.#storedKey(path.at(-1)), way)
     else if (way !== 'direct') this.#writeWhole(open, path.slice(0, action.depth), way, values)
     else if (edit === 'convert') this.#writeWhole(open, path, 'put', values)
     else if (edit === 'add' || edit === 'take') editLeaf(open(path), typeAt(this.type, path), action.value)
@@ -124,7 +143,7 @@ export class App {
       const id = valueAt(view, place)?.id
       const isMember = id !== undefined && isCollection(typeAt(this.type, path.slice(0, index)))
       const found = isMember ? doc.findRecord(id) : undefined
-      if (found?.path === pointer(place)) handle = found.as(this.#memberSchemaOf(typeAt(this.type, place)))
+      if (found?.path === pointer(place.map(step => this.#storedKey(step)))) handle = found.as(this.#memberSchemaOf(typeAt(this.type, place)))
       else handle = inVariant(handle).at(handle.kind === 'list' ? Number(key) : key)
     }
     return handle

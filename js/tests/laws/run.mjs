@@ -49,8 +49,9 @@ class User {
     const losers = this.isAlone ? [] : doc.conflicts().flatMap(({ losers }) => losers)
     // A map or list is reported as a string of JSON.
     const conflicts = losers.map(({ value }) => (/^[[{]/.test(value) ? JSON.parse(value) : value))
-    const unknown = allowUnknownFields(this.script.schema, doc.toJSON())
-    return { value: this.app.read(doc), trash: doc.trash.list().map(({ value }) => value), conflicts, unknown }
+    const unknown = allowUnknownFields(this.script.schema, this.app.named(doc.toJSON()))
+    const trash = doc.trash.list().map(({ value }) => this.app.named(value))
+    return { value: this.app.read(doc), trash, conflicts: this.app.named(conflicts), unknown }
   }
 
   expect(wanted, step, trashedIds = new Set()) {

@@ -21,7 +21,7 @@ export function checkSeed(seed, setTime) {
   const random = new Random(seed)
   const fresh = new Fresh(random)
   const schema = drawSchema(random)
-  const mode = random.pick(MODES)
+  const mode = { ...random.pick(MODES), renamesFields: seed % 4 === 3 }
   const users = mode.isDeclared ? random.pick([1, 2, 2, 3]) : 1
   fresh.keepsTypesApart = users > 1
   const script = { schema, mode, users, start: fresh.value(schema), isInitial: random.below(3) === 0, steps: [] }

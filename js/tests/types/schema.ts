@@ -133,3 +133,9 @@ typeOf(doc.initialize({ names: ['ada'] }, Board)).is<boolean>(true)
 doc.initialize({ notes: 'hello' }, { text: ['/notes'] })
 // @ts-expect-error Initial content has to fit its schema.
 doc.initialize({ names: [1] }, Board)
+
+const renamed = new Doc().as(s.object({ summary: s.storedAs('notes', s.text()) }))
+typeOf(renamed.toJSON()).is<{ summary: string }>(true)
+typeOf(renamed.at('summary')).is<TextHandle>(true)
+// @ts-expect-error The app knows the field only by its name.
+renamed.get('notes')
