@@ -11,6 +11,7 @@ import { initializeWith, withdrawAfterSync, type InitializeOptions } from './cre
 import { Engine } from './engine.js'
 import { Nested, RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
+import { shared } from './handles/shared.js'
 import { pack } from './packed.js'
 import { authorOf, newReplicaId } from './replica-id.js'
 import { packRules } from './schema/containers.js'
@@ -125,7 +126,7 @@ export class Doc extends MapHandle {
 
   /** The deleted records. Only a declared schema or shape gives a document a trash. */
   get trash(): Trash {
-    return new Trash(this.engine)
+    return shared(this.engine, Trash, '', () => new Trash(this.engine))
   }
 
   /** The first map that has this id in a field. This reads the whole document, so keep the handle, which follows the record. */

@@ -14,9 +14,11 @@ import { useStableHandle } from './react/handle.js'
 import { inputRef, type InputRef } from './react/input.js'
 import { OpeningStore, useOpening, useOpeningStore } from './react/opening.js'
 import { constant, storeOf, type Store } from './react/store.js'
+import { trashStore } from './react/trash.js'
 import { NO_UNDO, undoStore, type Undo } from './react/undo.js'
 import { Snapshot } from './snapshot/snapshot.js'
 import type { Status } from './status.js'
+import { TrashView, type Trashed } from './trash.js'
 import type { Presence, PresenceState } from './types.js'
 import type { UndoOptions } from './undo.js'
 import { openWorkspaceWith, Workspace, type WorkspaceOptions } from './workspace.js'
@@ -107,19 +109,22 @@ export function useQuery<Row>(
 }
 
 /**
- * The content of a container, or of a whole document. The component renders again only when that content changes, and the parts that
+ * The content of a container, a whole document or a trash. The component renders again only when that content changes, and the parts that
  * have not changed are the same objects as before.
  */
 export function useValue<Content>(handle: Handle<Content>): Content
+export function useValue<Content>(trash: TrashView<Content>): Trashed<Content>[]
+export function useValue<Content>(trash: TrashView<Content> | undefined): Trashed<Content>[] | undefined
 export function useValue<Content>(handle: Handle<Content> | undefined): Content | undefined
-export function useValue<Content>(handle: Handle<Content> | undefined): Content | undefined {
+export function useValue(source: Handle<unknown> | TrashView<unknown> | undefined): unknown {
+  const [trash, handle] = source instanceof TrashView ? [source, undefined] : [undefined, source]
   if (handle !== undefined && !(handle instanceof Handle))
     throw wrongType('handle', 'a Doc or a handle, such as doc.list(key)', handle)
   const stable = useStableHandle(handle)
-  const store = useMemo<Store<Content | undefined>>(
-    () => (stable === undefined ? constant(undefined) : contentStore(stable)),
-    [stable],
-  )
+  const store = useMemo<Store<unknown>>(() => {
+    if (trash !== undefined) return trashStore(trash)
+    return stable === undefined ? constant(undefined) : contentStore(stable)
+  }, [trash, stable])
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }
 

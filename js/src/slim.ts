@@ -45,7 +45,7 @@ export {
   type Unsent,
 } from './status.js'
 export type { Token } from './sync/token.js'
-export type { Trash, Trashed } from './trash.js'
+export type { Trash, Trashed, TrashView } from './trash.js'
 export type * from './types.js'
 export { UndoManager, type UndoOptions } from './undo.js'
 export { openWorkspace, Workspace, type Listed, type WorkspaceOptions } from './workspace.js'

@@ -1,5 +1,5 @@
 // The React hooks, on a server and under StrictMode in Chromium.
-/* global Notes, flushSync, hydrate, openDoc, render, useLayoutEffect, opened, props */
+/* global Notes, createElement, flushSync, hydrate, memo, openDoc, render, s, useLayoutEffect, opened, props */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Doc } from '@sync-daemon/crdt'
@@ -148,4 +148,62 @@ test('useValue follows a record that moves, and shows the next record of its old
     return [document.querySelector('main').textContent, render(Title, { handle: cards.map('a') })]
   })
   assert.deepEqual(shown, ['moved', 'second'])
+})
+
+// Each call of `at` made a new handle, so `memo` saw new props in every row.
+test('a key renders only the memoized row whose handle has changed', async t => {
+  const page = await newPage(t)
+  const rendered = await page.evaluate(() => {
+    const Board = s.declared(s.object({ cards: s.list(s.object({ id: s.number(), notes: s.text() })) }))
+    const doc = new Doc()
+    const cards = () => doc.as(Board).at('cards')
+    cards().insertAll(0, Array.from({ length: 200 }, (_, id) => ({ id })))
+    const ids = new Set()
+    const Row = memo(({ card }) => {
+      const { id, notes } = useValue(card)
+      ids.add(id)
+      return notes
+    })
+    render(() => useValue(cards()).map(({ id }, index) => createElement(Row, { key: id, card: cards().at(index) })))
+    const rowsAfter = edit => {
+      ids.clear()
+      flushSync(edit)
+      return [...ids]
+    }
+    const edits = [() => cards().at(7).at('notes').insert(0, 'a'), () => cards().insert(0, { id: 200, notes: 'b' }), () => cards().move(0, 100)]
+    return [...edits.map(rowsAfter), document.querySelector('main').textContent]
+  })
+  assert.deepEqual(rendered, [[7], [200], [], 'ab'])
+})
+
+test('useValue shows the trash, and renders only when that changes', async t => {
+  const page = await newPage(t)
+  const result = await page.evaluate(() => {
+    const Card = s.object({ id: s.string(), summary: s.storedAs('notes', s.text()) })
+    const Board = s.declared(s.object({ cards: s.list(Card) }))
+    const doc = new Doc()
+    const cards = doc.as(Board).at('cards')
+    cards.insertAll(0, [{ id: 'a', summary: 'milk' }, { id: 'b', summary: 'tea' }])
+    cards.delete(0)
+    const values = []
+    function Deleted() {
+      values.push(useValue(doc.trash.of(Board, Card)))
+      return `${useValue(doc.trash).length}: ${values.at(-1).map(({ value }) => value.summary)}`
+    }
+    const first = render(Deleted)
+    const [milk] = values.at(-1)
+    const rendersAfter = edit => {
+      const count = values.length
+      flushSync(edit)
+      return [values.length > count, document.querySelector('main').textContent]
+    }
+    return {
+      first,
+      elsewhere: rendersAfter(() => cards.at(0).at('summary').insert(3, 's')),
+      deleted: rendersAfter(() => cards.delete(0)),
+      keepsIdentity: values.at(-1).includes(milk),
+      restored: rendersAfter(() => doc.trash.restore(milk.id)),
+    }
+  })
+  assert.deepEqual(result, { first: '1: milk', elsewhere: [false, '1: milk'], deleted: [true, '2: teas,milk'], keepsIdentity: true, restored: [true, '1: teas'] })
 })

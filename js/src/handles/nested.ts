@@ -22,8 +22,18 @@ import { defaultRules, deleteValue, putOverMaps, shapeOver } from './deletion.js
 import { below, Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
 import { moveToIndex, moveToKey, type Movable } from './moves.js'
+import { shared } from './shared.js'
 import { ListBase, TreeBase, type TreeRow } from './structure.js'
 import { TextHandle } from './text.js'
+
+/** Opens a container, or returns the handle that the app already has for it. */
+function open<Opened extends object>(
+  type: new (engine: Engine, address: string) => Opened,
+  engine: Engine,
+  address: string,
+): Opened {
+  return shared(engine, type, address, () => new type(engine, address))
+}
 
 function createIn<Created extends Movable>(map: MapHandle, handle: Created, kind: Nested): Created {
   const { raw } = map.engine
@@ -152,15 +162,15 @@ export class MapHandle extends Handle<Record<string, Value>> {
   /** The map under a key. Below the top level it counts as a record: if it exists now, the handle follows its moves, and edits throw after its deletion. */
   map(key: string): MapHandle {
     const address = this.address === '' ? segment(key) : this.engine.raw.recordAddress(below(this, key))
-    return new MapHandle(this.engine, address)
+    return open(MapHandle, this.engine, address)
   }
 
   list<Element = Value>(key: string): ListHandle<Element> {
-    return new ListHandle(this.engine, this.address + segment(key))
+    return open(ListHandle<Element>, this.engine, this.address + segment(key))
   }
 
   text(key: string): TextHandle {
-    return new TextHandle(this.engine, this.address + segment(key))
+    return open(TextHandle, this.engine, this.address + segment(key))
   }
 
   /** Like `map`, but the map shows even while it is empty. */
@@ -179,7 +189,7 @@ export class MapHandle extends Handle<Record<string, Value>> {
   }
 
   tree(key: string): TreeHandle {
-    return new TreeHandle(this.engine, this.address + segment(key))
+    return open(TreeHandle, this.engine, this.address + segment(key))
   }
 
   counter(key: string): CounterHandle {
@@ -313,15 +323,15 @@ export class ListHandle<Element = Value> extends ListBase<Element> {
   }
 
   map(index: number): MapHandle {
-    return new MapHandle(this.engine, this.elementAddress(index, Nested.Map))
+    return open(MapHandle, this.engine, this.elementAddress(index, Nested.Map))
   }
 
   list<Inner = Value>(index: number): ListHandle<Inner> {
-    return new ListHandle(this.engine, this.elementAddress(index, Nested.List))
+    return open(ListHandle<Inner>, this.engine, this.elementAddress(index, Nested.List))
   }
 
   text(index: number): TextHandle {
-    return new TextHandle(this.engine, this.elementAddress(index, Nested.Text))
+    return open(TextHandle, this.engine, this.elementAddress(index, Nested.Text))
   }
 
   /** Inserts an empty map, by default at the end. */
@@ -349,7 +359,7 @@ export class TreeHandle extends TreeBase<Record<string, Value>> {
 
   /** The map that holds the content of a node. */
   data(node: string): MapHandle {
-    return new MapHandle(this.engine, this.dataAddress(node))
+    return open(MapHandle, this.engine, this.dataAddress(node))
   }
 
   toJSON(): TreeRow[] {

@@ -12,7 +12,7 @@ function refersToSame(known: Handle<unknown>, given: Handle<unknown>): boolean {
   return path !== undefined && path === known.path
 }
 
-/** Each call of `doc.list(key)` returns a new handle. This returns the earlier one for as long as both refer to one container. */
+/** A container can have several handles, such as from before and after a move. This returns the earlier one for as long as both refer to one container. */
 export function useStableHandle<Given extends Handle<unknown>>(given: Given | undefined): Given | undefined {
   const latest = useRef(given)
   const known = latest.current

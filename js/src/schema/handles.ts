@@ -14,7 +14,7 @@ import { Packer, Tag } from '../packed.js'
 import type { Source } from '../snapshot/snapshot.js'
 import type { Scalar } from '../types.js'
 import { packPart, packTyped, putPacked, readTyped } from './containers.js'
-import type { Declaration } from './declaration.js'
+import { openShared, type Declaration } from './declaration.js'
 import { adopt, putDeclared } from './declared.js'
 import { reconcile } from './reconcile.js'
 import { declaredRules } from './records.js'
@@ -82,7 +82,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** All edits go through this handle, so it is the one that keeps the node number. */
   private readonly map: MapHandle
   /** @internal */
-  protected readonly declaration: Declaration | undefined
+  readonly declaration: Declaration | undefined
 
   /** @internal */
   constructor(
@@ -107,7 +107,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** The handle for a key. */
   at<Key extends keyof Of & string>(key: Key): HandleOf<Of[Key]> {
     const address = this.address + segment(this.storedKey(key))
-    return this.field(key).behaviour.open(this.engine, address, this.declaration)
+    return openShared(this.field(key).behaviour, this.engine, address, this.declaration)
   }
 
   /**
@@ -203,7 +203,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   }
 
   /** @internal */
-  protected field(key: string): Schema {
+  field(key: string): Schema {
     return this.fieldAt(checkString(key, 'key'))
   }
 
@@ -234,9 +234,10 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
     const { kind, behaviour } = this.field(key)
     const entry = below(this, key)
     if (kind === 'map')
-      return behaviour.open(this.engine, this.engine.raw.recordAddress(entry), this.declaration)
+      return openShared(behaviour, this.engine, this.engine.raw.recordAddress(entry), this.declaration)
     const canMove = kind === 'list' || kind === 'text'
-    return behaviour.open(
+    return openShared(
+      behaviour,
       this.engine,
       canMove ? this.engine.raw.anchored(entry) : entry.address,
       this.declaration,
@@ -287,8 +288,10 @@ function editUpTo<Result>(
 /** A list whose elements all have one schema. An element of another type reads as empty, so the indices stay right. */
 export class TypedListHandle<Element extends ElementSchema> extends ListBase<Infer<Element>> {
   private readonly schema: Schema
-  private readonly element: ElementSchema
-  private readonly declaration: Declaration | undefined
+  /** @internal */
+  readonly element: ElementSchema
+  /** @internal */
+  readonly declaration: Declaration | undefined
 
   /** @internal */
   constructor(engine: Engine, address: string, schema: Schema, element: Element, declaration?: Declaration) {
@@ -310,7 +313,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** The handle for an element. It follows the element when that moves. */
   at(index: number): HandleOf<Element> {
-    return this.element.behaviour.open(this.engine, this.elementAddress(index), this.declaration)
+    return openShared(this.element.behaviour, this.engine, this.elementAddress(index), this.declaration)
   }
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
@@ -322,8 +325,8 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
     })
     return editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
       insertTyped(this, this.element, index, bytes)
-      // A listener may move the element.
-      const handle = this.at(index)
+      // A listener may move the element. Most callers drop the handle, so sharing it would only slow down long imports.
+      const handle = this.element.behaviour.open(this.engine, this.elementAddress(index), this.declaration)
       this.engine.updated('local', false)
       return handle
     })
@@ -420,7 +423,7 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
 
   /** The handle for the content of a node. */
   data(node: string): HandleOf<Data> {
-    return this.dataSchema.behaviour.open(this.engine, this.dataAddress(node), this.declaration)
+    return openShared(this.dataSchema.behaviour, this.engine, this.dataAddress(node), this.declaration)
   }
 
   toJSON(): TreeRow<Infer<Data>>[] {

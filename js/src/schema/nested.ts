@@ -122,13 +122,16 @@ export function movable<Inner extends Schema<unknown, unknown, unknown, 'map' | 
  */
 export function declared<Root extends MapSchema>(root: Root): Root {
   const { kind, behaviour } = checkSchema(root, 'root', 'an object or record schema', ['map'])
-  const own = () => new Declaration(behaviour, recordsOf(behaviour))
-  const extended = extend(behaviour, {
+  const extended: typeof behaviour = extend(behaviour, {
     get records() {
       return recordsOf(behaviour)
     },
     open: (engine, address, outer) =>
-      behaviour.open(engine, address, outer?.declared === undefined ? own() : outer),
+      behaviour.open(
+        engine,
+        address,
+        outer?.declared === undefined ? Declaration.of(extended, engine, address) : outer,
+      ),
   })
   return new Schema(kind, extended) as Root
 }

@@ -31,7 +31,8 @@ export class DescribedParts implements Parts {
   }
 }
 
-function reachableFrom(fields: readonly Field[]): Field[] {
+/** These fields and all below them. */
+export function reachableFrom(fields: readonly Field[]): Field[] {
   const reached = new Set(fields)
   let lazyCount = 0
   for (const field of reached) {

@@ -5,7 +5,7 @@ import type { Engine } from '../engine.js'
 import type { MapHandle } from '../handles/nested.js'
 import type { Packer, TypedReader } from '../packed.js'
 import type { EntryReader, ReadPart } from '../snapshot/snapshot.js'
-import { Declaration } from './declaration.js'
+import { Declaration, openShared } from './declaration.js'
 import type { ValueHandle } from './handles.js'
 
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
@@ -122,7 +122,7 @@ export class Schema<Content = unknown, Init = unknown, Typed = unknown, Is exten
     if (address.split('/').length - 1 + this.behaviour.depth > MAX_DEPTH) {
       throw new RangeError(`a document nests at most ${String(MAX_DEPTH)} levels`)
     }
-    return this.behaviour.open(engine, address, new Declaration(this.behaviour))
+    return openShared(this.behaviour, engine, address, Declaration.of(this.behaviour, engine, address))
   }
 }
 

@@ -7,7 +7,7 @@ import { Handle } from '../handles/handle.js'
 import { MapHandle } from '../handles/nested.js'
 import type { Source } from '../snapshot/snapshot.js'
 import type { Value } from '../types.js'
-import type { Declaration } from './declaration.js'
+import { openShared, type Declaration } from './declaration.js'
 import type { Field } from './records.js'
 import type { HandleOf, Infer, InitOf, MapSchema } from './schema.js'
 
@@ -61,7 +61,7 @@ export class UnionHandle<Tag extends string, Of extends VariantSchemas> extends 
     const variant = this.union.variants.get(checkString(name, 'name'))
     if (variant === undefined) throw new TypeError(`the schema has no variant ${JSON.stringify(name)}`)
     if (this.variant !== name) return undefined
-    return variant.open(this.engine, this.address, this.declaration)
+    return openShared(variant, this.engine, this.address, this.declaration)
   }
 
   toJSON(): UnionContent<Tag, Of> {

@@ -1,7 +1,7 @@
 // The page of the React tests.
-import { Doc, init, open } from '@sync-daemon/crdt'
+import { Doc, init, open, schema, UndoManager } from '@sync-daemon/crdt'
 import * as hooks from '@sync-daemon/crdt/react'
-import { createElement, StrictMode, useLayoutEffect } from 'react'
+import { createElement, memo, StrictMode, useLayoutEffect } from 'react'
 import { flushSync } from 'react-dom'
 import { createRoot, hydrateRoot } from 'react-dom/client'
 import { Notes } from './react-notes.mjs'
@@ -11,7 +11,7 @@ const strict = (component, props) => createElement(StrictMode, null, createEleme
 let root
 
 Object.assign(globalThis, {
-  ...hooks, Doc, Notes, flushSync, openDoc: open, useLayoutEffect,
+  ...hooks, Doc, Notes, UndoManager, createElement, flushSync, memo, openDoc: open, s: schema, useLayoutEffect,
   render(component, props) {
     root ??= createRoot(main)
     flushSync(() => root.render(strict(component, props)))

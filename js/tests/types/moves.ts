@@ -36,3 +36,15 @@ board.at('todo').moveHere(0, doc.map('any'))
 doc.moveHere('any', doc.counter('votes'))
 // @ts-expect-error A counter cannot move.
 s.movable(s.counter())
+
+const [deleted] = doc.trash.of(Board, Card).list()
+if (deleted !== undefined) {
+  const notes: string = deleted.value.notes
+  doc.trash.restore(deleted.id, board.at('archive'), notes)
+  doc.trash.restore(deleted.id, board, 'pinned')
+  doc.trash.restore(deleted.id, doc.map('any'), 'key')
+  // @ts-expect-error The board has no such field.
+  doc.trash.restore(deleted.id, board, 'top')
+  // @ts-expect-error A map needs a key.
+  doc.trash.restore(deleted.id, board.at('archive'))
+}

@@ -52,6 +52,12 @@ pub(crate) fn trash_entry(slot: Slot<'_, '_>) -> Result<()> {
 }
 
 impl RawDoc {
+    /// Refuses a record that the document shows, because somebody has restored it already.
+    fn hidden_id(&self, id: &str) -> Result<ContainerId> {
+        let id = parse_id(id)?;
+        if self.read().locate(&id).is_some() { Err(refused(MoveError::NotFound)) } else { Ok(id) }
+    }
+
     /// Whether a container of this kind would hide a value of another kind, which has to go to the trash first.
     pub(crate) fn would_hide_maps(&self, place: &Place, kind: Nested) -> bool {
         let doc = self.read();
@@ -117,11 +123,15 @@ impl RawDoc {
     pub fn restore_to_index(&mut self, id: &str, list: &Handle, index: usize) -> Result<()> {
         let list = &self.resolve(list);
         check_position(index, self.length_of_list(list)?)?;
-        let id = parse_id(id)?;
-        if self.read().locate(&id).is_some() {
-            return Err(refused(MoveError::NotFound));
-        }
+        let id = self.hidden_id(id)?;
         self.edit(list, Target::List, &mut |slot| slot.list()?.move_here(index, &id).map_err(refused))
+    }
+
+    #[wasm_bindgen(js_name = restoreToKey)]
+    pub fn restore_to_key(&mut self, id: &str, map: &Handle, key: &str) -> Result<()> {
+        let map = &self.resolve(map);
+        let id = self.hidden_id(id)?;
+        self.edit(map, Target::Map, &mut |slot| slot.with_map(|map| map.move_here(key, &id).map_err(refused)))
     }
 
     #[wasm_bindgen(js_name = deleteFromTrash)]
