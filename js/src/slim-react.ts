@@ -10,12 +10,14 @@ import type { TextHandle } from './handles/text.js'
 import type { InputOptions } from './input.js'
 import { openWith, SyncedDoc, type OpenOptions } from './open.js'
 import { attachmentStore, type LoadedAttachment } from './react/attachment.js'
+import { DraftStore, NO_DRAFT, type Draft, type DraftHandle } from './react/draft.js'
 import { useStableHandle } from './react/handle.js'
 import { inputRef, type InputRef } from './react/input.js'
 import { OpeningStore, useOpening, useOpeningStore } from './react/opening.js'
 import { constant, storeOf, type Store } from './react/store.js'
 import { trashStore } from './react/trash.js'
 import { NO_UNDO, undoStore, type Undo } from './react/undo.js'
+import { KeyedHandle, TypedListHandle } from './schema/handles.js'
 import { Snapshot } from './snapshot/snapshot.js'
 import type { Status } from './status.js'
 import { TrashView, type Trashed } from './trash.js'
@@ -24,7 +26,7 @@ import type { UndoOptions } from './undo.js'
 import { openWorkspaceWith, Workspace, type WorkspaceOptions } from './workspace.js'
 import type { QueryOptions, QueryResult } from './workspace/query.js'
 
-export type { InputRef, LoadedAttachment, Undo }
+export type { Draft, DraftHandle, InputRef, LoadedAttachment, Undo }
 
 /** Both fields are undefined while the document is loading. */
 export interface Opened {
@@ -125,6 +127,24 @@ export function useValue(source: Handle<unknown> | TrashView<unknown> | undefine
     if (trash !== undefined) return trashStore(trash)
     return stable === undefined ? constant(undefined) : contentStore(stable)
   }, [trash, stable])
+  return useSyncExternalStore(store.subscribe, store.get, store.get)
+}
+
+/**
+ * The draft of a form. It follows the document until the user changes it, and `save` then writes only those changes. The handle of
+ * another container starts a new draft.
+ */
+export function useDraft<Content>(handle: DraftHandle<Content>): Draft<Content>
+export function useDraft<Content>(handle: DraftHandle<Content> | undefined): Draft<Content, Content | undefined>
+export function useDraft(handle: DraftHandle<unknown> | undefined): unknown {
+  const isTyped = handle instanceof KeyedHandle || handle instanceof TypedListHandle
+  if (handle !== undefined && !isTyped)
+    throw wrongType('handle', 'the handle of an object, record or list with a schema', handle)
+  const stable = useStableHandle(handle)
+  const store = useMemo<Store<unknown>>(
+    () => (stable === undefined ? constant(NO_DRAFT) : new DraftStore(stable)),
+    [stable],
+  )
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }
 

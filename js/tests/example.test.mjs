@@ -1,64 +1,11 @@
 // The app in examples/web, started as its README says, with two users.
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import { openWorkspace } from '@sync-daemon/crdt'
-import { launch, newProfile } from './support/browser.mjs'
-import { BINARY, defer, until } from './support/index.mjs'
-
-const APP = fileURLToPath(new URL('../../examples/web', import.meta.url))
-const SEEDED = ['Launch plan', 'Trip to Lisbon', 'Reading list']
-
-async function start(t, dataDir, port, settings) {
-  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('SYNC_'))
-  const env = { ...Object.fromEntries(inherited), SYNC_DAEMON: BINARY, DATA_DIR: dataDir, PORT: port, ...settings }
-  // It gets a process group of its own, as in a terminal, where Ctrl-C signals the whole group.
-  const child = spawn('npm', ['start'], { cwd: APP, env, detached: true })
-  let [output, isRunning] = ['', true]
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', text => { output += text })
-  // The daemon has inherited a pipe, so this event also waits for it.
-  child.on('close', () => { isRunning = false })
-  const stop = async signal => {
-    if (isRunning) process.kill(-child.pid, signal)
-    await until('the app has stopped', () => !isRunning)
-  }
-  defer(t, () => stop('SIGKILL'))
-  const [, url, daemon] = await until('the app has started', () => {
-    assert.ok(isRunning, output)
-    return /The app is at (\S+) and its daemon is at ws(\S+)\. /.exec(output)
-  })
-  return { url, daemon: `http${daemon}`, stop }
-}
-
-async function startWithUsers(t, names, settings) {
-  assert.ok(existsSync(join(APP, 'node_modules')), 'run npm ci in examples/web first')
-  const dataDir = mkdtempSync(join(tmpdir(), 'crdt-example-'))
-  defer(t, () => rmSync(dataDir, { recursive: true, force: true, maxRetries: 5 }))
-  const browser = await launch()
-  defer(t, () => browser.close())
-  const app = await start(t, dataDir, '0', settings)
-  async function visit(name) {
-    const page = await (await newProfile(t, browser)).newPage()
-    await page.goto(app.url)
-    await signIn(page, name)
-    await page.evaluate(() => navigator.serviceWorker.ready)
-    await lists(page, SEEDED)
-    await badge(page, 'Saved')
-    return page
-  }
-  return { app, dataDir, users: await Promise.all(names.map(visit)) }
-}
-
-const note = page => page.getByRole('textbox', { name: 'Note' })
-const button = (page, name) => page.getByRole('button', { name, exact: true })
-const badge = (page, text) => page.locator('.badge').getByText(text, { exact: true }).waitFor()
-const titlesOf = page => page.locator('nav a b').allTextContents()
-const lists = (page, titles) => until(`the list is ${titles}`, async () => isDeepStrictEqual(await titlesOf(page), titles))
+import { badge, button, choose, lists, note, reloadOffline, SEEDED, signIn, start, startWithUsers, titlesOf } from './support/example.mjs'
+import { defer, until } from './support/index.mjs'
 
 /** The text of each top-level block of the note, without the names on carets. */
 const blocksOf = page => note(page).evaluate(({ editor }) => editor.state.doc.children.map(block => block.textContent))
@@ -68,29 +15,11 @@ const showsPictures = (page, widths) => until(`the pictures are ${widths} pixels
   return isDeepStrictEqual(await note(page).locator('figure img').evaluateAll(all => all.map(image => image.naturalWidth)), widths)
 })
 
-async function signIn(page, name) {
-  await page.getByLabel('Your name').fill(name)
-  await button(page, 'Sign in').click()
-}
-
-async function choose(page, title) {
-  await page.locator('nav a', { hasText: title }).click()
-  await note(page).locator('h1', { hasText: title }).waitFor()
-}
-
 async function write(page, text) {
   await button(page, 'New note').click()
   await page.locator('.tiptap:focus', { hasNotText: /\w/ }).waitFor()
   assert.equal(await note(page).locator('h1').evaluate(title => getComputedStyle(title, '::before').content), '"Title"')
   await page.keyboard.type(text)
-}
-
-/** Offline mode alone may leave an open WebSocket working. */
-async function reloadOffline(page) {
-  await page.context().setOffline(true)
-  await page.reload()
-  await badge(page, /^Offline/)
-  assert.doesNotMatch(String(await page.getByRole('alert').allTextContents()), /token/)
 }
 
 /** Clicks a button, answers the question that it asks, and returns that. */

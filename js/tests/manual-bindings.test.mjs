@@ -55,7 +55,7 @@ async function run(t, name) {
 const click = (page, name) => page.getByRole('button', { name }).click()
 
 test('the samples have the right types', async () => {
-  assert.equal(samples.length, 4)
+  assert.equal(samples.length, 5)
   for (const [index, sample] of samples.entries()) writeFileSync(join(directory, `sample-${index}.tsx`), sample)
   const compiler = createRequire(import.meta.url).resolve('typescript/bin/tsc')
   const { stdout, code } = await promisify(execFile)(process.execPath, [compiler, '--project', directory]).catch(error => error)
@@ -83,6 +83,18 @@ test('the tracker lists, searches, edits and undoes', async t => {
   await ada.getByRole('listitem').getByText('Crash').waitFor()
   await ada.getByPlaceholder('Search').fill('Typo')
   await ada.getByText('No open issues').waitFor()
+})
+
+test('the form follows the other user until it has changes, and saves only those', async t => {
+  const [ada, bob] = await run(t, 'ContactForm')
+  await ada.getByPlaceholder('Name').fill('Cy')
+  await click(ada, 'Save')
+  await eventually(() => bob.getByPlaceholder('Name').inputValue(), 'Cy')
+  await ada.getByPlaceholder('Name').fill('Cyrus')
+  await bob.getByPlaceholder('Phone').fill('555')
+  for (const page of [bob, ada]) await click(page, 'Save')
+  const fields = page => page.locator('input').evaluateAll(all => all.map(input => input.value))
+  for (const page of [ada, bob]) await eventually(() => fields(page), ['Cyrus', '555'])
 })
 
 test('an attached file becomes a link for the other user', async t => {

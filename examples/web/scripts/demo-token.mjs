@@ -8,7 +8,8 @@ const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url
 
 /** @type {(key: string, user: string) => string} */
 export function signToken(key, user) {
-  const claims = { sub: user, write: ['notes/*'], exp: Math.floor(Date.now() / 1000) + LIFETIME_S }
+  const right = /^guest/i.test(user) ? 'read' : 'write'
+  const claims = { sub: user, [right]: ['notes/*'], exp: Math.floor(Date.now() / 1000) + LIFETIME_S }
   const content = `${encode({ alg: 'HS256', typ: 'JWT' })}.${encode(claims)}`
   return `${content}.${createHmac('sha256', key).update(content).digest('base64url')}`
 }

@@ -12,6 +12,8 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const packageDir = join(root, '../../js')
 const dataDir = resolve(root, process.env.DATA_DIR ?? 'data')
 const keyFile = join(dataDir, 'keys')
+// Each data folder has a build of its own, so that starting a second app does not empty the one that the first is serving.
+const build = { outDir: join(dataDir, 'site'), emptyOutDir: true }
 const isDev = process.argv.includes('--dev')
 
 /**
@@ -55,7 +57,7 @@ runOnce('npm ci', packageDir, 'node_modules/.package-lock.json')
 runOnce('npm run build', packageDir, 'dist/generated/module.js')
 runOnce('npm ci', root, 'node_modules/.package-lock.json')
 const [vite, { seed }] = await Promise.all([import('vite'), import('./seed.mjs')])
-if (!isDev) await vite.build({ root, logLevel: 'warn' })
+if (!isDev) await vite.build({ root, build, logLevel: 'warn' })
 
 const isFirstStart = !existsSync(keyFile)
 mkdirSync(dataDir, { recursive: true })
@@ -67,6 +69,6 @@ if (isFirstStart) await seed({ server: daemon, token: signToken(key, 'seed'), di
 // A browser keeps the notes for each port, so the server must not move to another one by itself.
 const port = Number(process.env.PORT ?? (isDev ? 5173 : 4173))
 const options = { port, strictPort: true, proxy: { '/sync': { target: daemon, ws: true }, '/v1/attachment/': daemon.replace('ws', 'http') } }
-const config = { root, plugins: [demoTokens(key)], server: options, preview: options }
+const config = { root, build, plugins: [demoTokens(key)], server: options, preview: options }
 const server = isDev ? await (await vite.createServer(config)).listen() : await vite.preview(config)
 console.log(`\nThe app is at ${server.resolvedUrls?.local[0]} and its daemon is at ${daemon}. Ctrl-C stops both.`)

@@ -1,4 +1,4 @@
-import { useQuery } from '@sync-daemon/crdt/react'
+import { useQuery, useStatus } from '@sync-daemon/crdt/react'
 import MiniSearch from 'minisearch'
 import { useEffect, useMemo, useState } from 'react'
 
@@ -30,6 +30,7 @@ function useSearch(notes: Notes, words: string): Set<unknown> | undefined {
 
 export function NoteList({ notes, selected }: { notes: Notes; selected: string | undefined }) {
   const [{ words, offset }, setView] = useState({ words: '', offset: 0 })
+  const { canWrite } = useStatus(notes)
   const hits = useSearch(notes, words)
   const where = (_: unknown, name: string) => hits?.has(name) ?? true
   const { rows, names, total, isComplete } = useQuery(
@@ -55,7 +56,7 @@ export function NoteList({ notes, selected }: { notes: Notes; selected: string |
           value={words}
           onChange={({ target }) => setView({ words: target.value, offset: 0 })}
         />
-        <button className="primary" onClick={() => void add()}>
+        <button className="primary" hidden={canWrite === false} onClick={() => void add()}>
           New note
         </button>
       </div>

@@ -1,6 +1,6 @@
-// Each note is a document with the fields `body` and `createdAt`. All users share the notes within one prefix.
+// Each note is a document with the fields `body`, `createdAt` and `details`. All users share the notes within one prefix.
 
-import type { Doc, Workspace } from '@sync-daemon/crdt'
+import { schema as s, type Doc, type Workspace } from '@sync-daemon/crdt'
 import { getContent, initializeContent } from '@sync-daemon/crdt/tiptap'
 import { getSchema } from '@tiptap/core'
 
@@ -12,6 +12,13 @@ export const PREFIX = 'notes/'
 const MAX_ROW_CHARACTERS = 10_000
 
 const schema = getSchema([...extensions, Picture])
+
+export const STAGES = ['draft', 'in review', 'final'] as const
+
+/** The fields that the form edits. The summary is a text, so the changes of two users merge. */
+export const NoteFields = s.object({
+  details: s.object({ owner: s.string(), stage: s.oneOf(STAGES), summary: s.text() }),
+})
 
 export type Notes = Workspace<ReturnType<typeof row>>
 

@@ -52,7 +52,9 @@ export function SignIn() {
         autoFocus
       />
       <button className="primary">Sign in</button>
-      <p>This is a demo: any name works, without a password.</p>
+      <p>
+        This is a demo: any name works, without a password. A name that starts with “Guest” can only read.
+      </p>
     </form>
   )
 }
