@@ -15,10 +15,11 @@ import type { Source } from '../snapshot/snapshot.js'
 import type { Scalar } from '../types.js'
 import { readerOf, type Saved } from './changes.js'
 import { packPart, packTyped, putPacked, readTyped } from './containers.js'
-import type { Declaration } from './declaration.js'
+import { openShared, type Declaration } from './declaration.js'
 import { adopt, putDeclared } from './declared.js'
 import { reconcile } from './reconcile.js'
 import { declaredRules } from './records.js'
+import { storedKeyOf } from './renaming.js'
 import type { ElementSchema, HandleOf, Infer, InitOf, MapSchema, Records, Schema } from './schema.js'
 import { checkDepth } from './varying.js'
 
@@ -98,7 +99,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** All edits go through this handle, so it is the one that keeps the node number. */
   private readonly map: MapHandle
   /** @internal */
-  protected readonly declaration: Declaration | undefined
+  readonly declaration: Declaration | undefined
 
   /** @internal */
   constructor(
@@ -122,7 +123,8 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
 
   /** The handle for a key. */
   at<Key extends keyof Of & string>(key: Key): HandleOf<Of[Key]> {
-    return this.field(key).behaviour.open(this.engine, this.address + segment(key), this.declaration)
+    const address = this.address + segment(this.storedKey(key))
+    return openShared(this.field(key).behaviour, this.engine, address, this.declaration)
   }
 
   /**
@@ -134,22 +136,24 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
    */
   put<Key extends keyof Of & string>(key: Key, value: InitOf<Of[Key]>): void {
     const { kind, behaviour } = this.field(key)
+    const storedKey = this.storedKey(key)
     checkDepth(this, 1, behaviour, value, key)
     if (this.records === undefined && kind !== 'keyed' && behaviour.parts?.hasMovables === false) {
       // An object, record or list that has content is written as a whole, and needs no checked copy.
       const { bytes, hasContent } = packTyped(behaviour, value, key)
       if (hasContent) {
         withMoves(this, this.schema, () => {
-          putPacked(this.untyped, key, bytes)
+          putPacked(this.untyped, storedKey, bytes)
         })
         return
       }
     }
     const checked = behaviour.check(value, key)
     withMoves(this, this.schema, () => {
-      if (this.records !== undefined) putDeclared(this.untyped, key, behaviour, checked, this.records)
-      else if (behaviour.parts?.hasMovables) reconcile(this.engine, below(this, key), behaviour, checked)
-      else behaviour.replace(this.untyped, key, checked)
+      if (this.records !== undefined) putDeclared(this.untyped, storedKey, behaviour, checked, this.records)
+      else if (behaviour.parts?.hasMovables)
+        reconcile(this.engine, below(this, storedKey), behaviour, checked)
+      else behaviour.replace(this.untyped, storedKey, checked)
     })
   }
 
@@ -167,7 +171,7 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   /** Like `MapHandle.moveHere`, for a container with the schema of this key. */
   moveHere<Key extends keyof Of & string>(key: Key, source: SourceFor<Of[Key]>): HandleOf<Of[Key]> {
     checkFits(source, this.at(key))
-    const address = declaring(this, () => moveToKey(source, this, key))
+    const address = declaring(this, () => moveToKey(source, this, this.storedKey(key)))
     return this.field(key).behaviour.open(this.engine, address, this.declaration)
   }
 
@@ -178,20 +182,22 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
     options: CopyOptions = {},
   ): HandleOf<Of[Key]> {
     checkFits(source, this.at(key))
-    const address = declaring(this, () => copyToKey(source, this, key, options))
+    const deleteOld = this.delete.bind(this, key)
+    const address = declaring(this, () => copyToKey(source, this, this.storedKey(key), options, deleteOld))
     return this.field(key).behaviour.open(this.engine, address, this.declaration)
   }
 
   /** Deletes a key, together with concurrent edits inside its value. With a declared schema, records go to the trash instead. */
   delete(key: keyof Of & string): void {
     const { behaviour } = this.field(key)
+    const storedKey = this.storedKey(key)
     withMoves(this, this.schema, () => {
-      if (this.records === undefined || !this.untyped.has(key)) {
-        this.untyped.delete(key)
+      if (this.records === undefined || !this.untyped.has(storedKey)) {
+        this.untyped.delete(storedKey)
         return
       }
-      const rules = declaredRules(behaviour, this.records, () => [this.untyped.get(key)])
-      deleteValue(this.engine, below(this, key), rules, readerOf(behaviour))
+      const rules = declaredRules(behaviour, this.records, () => [this.untyped.get(storedKey)])
+      deleteValue(this.engine, below(this, storedKey), rules, readerOf(behaviour))
     })
   }
 
@@ -215,8 +221,13 @@ export abstract class KeyedHandle<Of extends Fields, Content> extends Handle<Con
   }
 
   /** @internal */
-  protected field(key: string): Schema {
+  field(key: string): Schema {
     return this.fieldAt(checkString(key, 'key'))
+  }
+
+  /** @internal */
+  storedKey(key: string): string {
+    return storedKeyOf(key, this.field(key))
   }
 }
 
@@ -227,7 +238,7 @@ export type ObjectInit<Of extends Fields> = { readonly [Key in keyof Of]?: InitO
 /** A map with fixed fields. A field that nobody has written reads as empty, or as its default. */
 export class ObjectHandle<Of extends Fields> extends KeyedHandle<Of, ObjectContent<Of>> {
   get<Key extends keyof Of & string>(key: Key): Infer<Of[Key]> {
-    return this.field(key).behaviour.read(this.untyped.get(key))
+    return this.field(key).behaviour.read(this.untyped.get(this.storedKey(key)))
   }
 }
 
@@ -241,9 +252,10 @@ export class RecordHandle<Entry extends Schema> extends KeyedHandle<
     const { kind, behaviour } = this.field(key)
     const entry = below(this, key)
     if (kind === 'map')
-      return behaviour.open(this.engine, this.engine.raw.recordAddress(entry), this.declaration)
+      return openShared(behaviour, this.engine, this.engine.raw.recordAddress(entry), this.declaration)
     const canMove = kind === 'list' || kind === 'text'
-    return behaviour.open(
+    return openShared(
+      behaviour,
       this.engine,
       canMove ? this.engine.raw.anchored(entry) : entry.address,
       this.declaration,
@@ -294,8 +306,10 @@ function editUpTo<Result>(
 /** A list whose elements all have one schema. An element of another type reads as empty, so the indices stay right. */
 export class TypedListHandle<Element extends ElementSchema> extends ListBase<Infer<Element>> {
   private readonly schema: Schema
-  private readonly element: ElementSchema
-  private readonly declaration: Declaration | undefined
+  /** @internal */
+  readonly element: ElementSchema
+  /** @internal */
+  readonly declaration: Declaration | undefined
 
   /** @internal */
   constructor(engine: Engine, address: string, schema: Schema, element: Element, declaration?: Declaration) {
@@ -317,7 +331,7 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
 
   /** The handle for an element. It follows the element when that moves. */
   at(index: number): HandleOf<Element> {
-    return this.element.behaviour.open(this.engine, this.elementAddress(index), this.declaration)
+    return openShared(this.element.behaviour, this.engine, this.elementAddress(index), this.declaration)
   }
 
   /** Inserts an element with the containers that its schema names, and returns its handle. */
@@ -329,8 +343,8 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
     })
     return editUpTo(this, this.schema, checkIndex(index, 'index'), () => {
       insertTyped(this, this.element, index, bytes)
-      // A listener may move the element.
-      const handle = this.at(index)
+      // A listener may move the element. Most callers drop the handle, so sharing it would only slow down long imports.
+      const handle = this.element.behaviour.open(this.engine, this.elementAddress(index), this.declaration)
       this.engine.updated('local', false)
       return handle
     })
@@ -429,7 +443,7 @@ export class TypedTreeHandle<Data extends MapSchema> extends TreeBase<Infer<Data
 
   /** The handle for the content of a node. */
   data(node: string): HandleOf<Data> {
-    return this.dataSchema.behaviour.open(this.engine, this.dataAddress(node), this.declaration)
+    return openShared(this.dataSchema.behaviour, this.engine, this.dataAddress(node), this.declaration)
   }
 
   toJSON(): TreeRow<Infer<Data>>[] {

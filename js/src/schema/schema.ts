@@ -5,7 +5,7 @@ import type { Engine } from '../engine.js'
 import type { MapHandle } from '../handles/nested.js'
 import type { Packer, TypedReader } from '../packed.js'
 import type { EntryReader, ReadPart } from '../snapshot/snapshot.js'
-import { Declaration } from './declaration.js'
+import { Declaration, openShared } from './declaration.js'
 import type { ValueHandle } from './handles.js'
 
 /** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
@@ -20,9 +20,11 @@ export interface Parts {
   readonly areAlike: boolean
   /** Whether one of them, or something in one, is movable. */
   readonly hasMovables: boolean
-  /** The keys of the fields, or `*` if all are alike. */
+  /** The stored keys of the fields, or `*` if all are alike. */
   readonly keys: readonly string[]
   readonly at: (key: string) => Behaviour<unknown, unknown, unknown> | undefined
+  /** The names that the app has for the keys, if this is an object. */
+  readonly names?: ReadonlyMap<string, string> | undefined
   /** The schemas directly below. */
   readonly fields: readonly Behaviour<unknown, unknown, unknown>[]
   /** A union has no keys of its own, but those of the variant that it holds. */
@@ -58,7 +60,7 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   /** Only the outermost field of a declared schema has this. */
   readonly records?: Records | undefined
   readonly parts?: Parts | undefined
-  /** The fields, if this is an object. */
+  /** The fields by their names in the app, if this is an object. */
   readonly fields?: ReadonlyMap<string, Schema>
   /** Whether a stored value has this type. Its parts need not. */
   accepts(stored: unknown): boolean
@@ -68,8 +70,11 @@ export interface Behaviour<Content, Init, Typed> extends TypedReader<Content> {
   packLayout?(out: Packer): void
   /** The reader of each entry, if this is a record. */
   readonly entry?: EntryReader
-  /** Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call writes nothing. */
-  check(input: unknown, name: string): Init
+  /**
+   * Throws unless all of the input fits, and returns a copy in its stored form. It precedes the first edit, so that a failed call
+   * writes nothing. The input has the app's names for fields, unless `hasStoredKeys` is set.
+   */
+  check(input: unknown, name: string, hasStoredKeys?: boolean): Init
   open(engine: Engine, address: string, declaration?: Declaration): Typed
   /** Adds the rules, by their patterns, with which initial content gets this type. Throws if initial content cannot have it. */
   addRules(input: Init, pattern: string, rules: Map<string, string>): void
@@ -91,11 +96,17 @@ export class Schema<Content = unknown, Init = unknown, Typed = unknown, Is exten
   readonly kind: Is
   /** @internal */
   readonly behaviour: Behaviour<Content, Init, Typed>
+  /**
+   * The key that `storedAs` has given this field of an object.
+   * @internal
+   */
+  readonly storedKey: string | undefined
 
   /** @internal */
-  constructor(kind: Is, behaviour: Behaviour<Content, Init, Typed>) {
+  constructor(kind: Is, behaviour: Behaviour<Content, Init, Typed>, storedKey?: string) {
     this.kind = kind
     this.behaviour = behaviour
+    this.storedKey = storedKey
   }
 
   /**
@@ -114,7 +125,7 @@ export class Schema<Content = unknown, Init = unknown, Typed = unknown, Is exten
     if (address.split('/').length - 1 + this.behaviour.depth > MAX_DEPTH) {
       throw new RangeError(`a document nests at most ${String(MAX_DEPTH)} levels`)
     }
-    return this.behaviour.open(engine, address, new Declaration(this.behaviour))
+    return openShared(this.behaviour, engine, address, Declaration.of(this.behaviour, engine, address))
   }
 }
 
@@ -133,6 +144,12 @@ export type ElementSchema = Schema<unknown, unknown, unknown, Exclude<Kind, 'key
 
 export type MapSchema = Schema<unknown, unknown, unknown, 'map'>
 
+/** Checks a field of an object, which alone may have a stored key. */
+export function checkField(field: unknown, name: string): Schema {
+  if (!(field instanceof Schema)) throw wrongType(name, 'a schema', field)
+  return field as Schema
+}
+
 export function checkSchema(
   schema: unknown,
   name: string,
@@ -141,6 +158,9 @@ export function checkSchema(
 ): Schema {
   if (!(schema instanceof Schema)) throw wrongType(name, expected, schema)
   const checked = schema as Schema
+  // Anywhere else the key would have no effect, and the field would silently be stored under its new name.
+  if (checked.storedKey !== undefined)
+    throw new TypeError(`${name} cannot use storedAs, which must go around a whole field of an object`)
   if (kinds?.includes(checked.kind) === false) throw new TypeError(`${name} must be ${expected}`)
   return checked
 }
