@@ -5,7 +5,7 @@ use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Dot, Hlc, Span};
 
 use crate::api::edit::{Destination, ListMut, Place};
-use crate::matching::ids::{id_of, is_stored_by_id, other_id};
+use crate::matching::ids::{IdScope, id_of, is_stored_by_id, other_id};
 use crate::matching::relocated::is_alike;
 use crate::reconcile::shape::Shape;
 use crate::state::State;
@@ -90,11 +90,11 @@ pub(super) fn was_beside(state: &State, deleted: &Path, stub: &Path) -> bool {
     old_parent.is_some() && old_parent == new_parent
 }
 
-/// Whether a record was deleted on its own, and `new` repeats what an app would have read from it before that.
+/// Whether a record was deleted without another one around it, and `new` repeats what an app would have read from it before that.
 pub(super) fn is_cut(state: &State, home: &Path, new: &Node, shape: &Shape) -> bool {
-    let nodes = state.nodes();
-    let is_on_its_own = nodes.number_at(home).is_some_and(|record| nodes.deletion_of(record).is_some());
-    let Some(stored) = state.value_of(home).filter(|_| is_on_its_own) else { return false };
+    let Some(stored) = state.value_of(home).filter(|_| !is_deleted_with_owner(state, home)) else {
+        return false;
+    };
     let mut copy = new.clone();
     keep_unseen(state, home, &mut copy, &unseen_by_cut(state, home));
     // A field that the paste adds contradicts nothing.
@@ -102,6 +102,23 @@ pub(super) fn is_cut(state: &State, home: &Path, new: &Node, shape: &Shape) -> b
         entries.retain(|key, _| stored.contains_key(key));
     }
     is_copy_of(&copy, &stored) && !would_gain_fields(&copy, &stored, shape)
+}
+
+/// Whether a record with an id, such as a room, has taken this one to the trash. A deleted list is no such owner.
+fn is_deleted_with_owner(state: &State, home: &Path) -> bool {
+    let nodes = state.nodes();
+    let Some(record) = nodes.number_at(home) else { return true };
+    for node in nodes.shown_upwards(record) {
+        let view = nodes.view(node);
+        let has_id = || IdScope::Document.fields().any(|field| view.entry_value(field).is_some());
+        if node != record && view.ty() == ContainerType::Map && has_id() {
+            return true;
+        }
+        if nodes.deletion_of(node).is_some() {
+            return false;
+        }
+    }
+    true
 }
 
 /// Whether the original has fields that the app would have copied, so that the two are different records.
