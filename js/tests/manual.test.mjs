@@ -73,6 +73,11 @@ test('the examples for Node run', async t => {
   for (const example of inNode) await run(example)
 })
 
+test('the example of two releases runs', async () => {
+  const { newTab } = await run(`${sampleOf('apps/releases.md', 'ts')}\nexport { newTab }`)
+  assert.equal(newTab.get('planned')[0].severity, 'critical')
+})
+
 test('the examples of moves leave the card in the other list', async () => {
   const { board } = await run(`${sampleOf('apps/moves.md', 'js')}\nexport { board }`)
   assert.deepEqual(board.toJSON(), { todo: [], done: [{ id: 1, notes: 'Bring a tent.' }] })
