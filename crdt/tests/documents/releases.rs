@@ -259,7 +259,8 @@ impl Run {
 
     fn expect(&self, holds: bool, law: &str) {
         let (stored, oracle, log) = (self.stored(), normal(&self.oracle), self.log.join("\n"));
-        assert!(holds, "{law}\n{:?}\n{log}\nstored {stored}\noracle {oracle}", self.releases);
+        let [old, new] = self.releases.each_ref().map(|board| &board.fields()[0].ty);
+        assert!(holds, "{law}\n{old:?}\n{new:?}\n{log}\nstored {stored}\noracle {oracle}");
     }
 }
 

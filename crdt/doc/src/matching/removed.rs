@@ -27,7 +27,7 @@ pub(crate) struct Taken<'a> {
     pub(crate) key: Option<&'a str>,
 }
 
-/// The removed records that hold more than was read from them.
+/// The removed records that hold more or less than was read from them.
 #[derive(Clone, Default)]
 pub(crate) struct Removed<'a> {
     /// A record is `None` once a new one has continued it.
@@ -45,7 +45,7 @@ impl<'a> Removed<'a> {
         removed
     }
 
-    /// Adds the records in a value. Returns whether it holds more than was read, at any depth.
+    /// Adds the records in a value. Returns whether it differs from what was read, at any depth.
     fn add(&mut self, taken: Taken<'a>, has_more: &dyn Fn(&Value) -> bool) -> bool {
         let mut has_unknown = false;
         match (taken.stored, taken.read) {
@@ -55,6 +55,8 @@ impl<'a> Removed<'a> {
                         .get(key)
                         .is_none_or(|read| self.add(Taken { stored, read, key: Some(key) }, has_more));
                 }
+                // The defaults that reading has added must not be written either.
+                has_unknown |= known.keys().any(|key| !entries.contains_key(key));
                 has_unknown |= has_more(taken.stored);
                 if has_unknown {
                     for (field, _) in identifying_fields(taken.read) {
@@ -64,6 +66,7 @@ impl<'a> Removed<'a> {
                 }
             }
             (Value::List(elements), Node::List(items, kind)) => {
+                has_unknown = elements.len() != items.len();
                 for (from, read) in origins(elements, items, kind).into_iter().flatten().zip(items) {
                     has_unknown |= self.add(Taken { stored: &elements[from], read, key: None }, has_more);
                 }
@@ -85,8 +88,10 @@ impl<'a> Removed<'a> {
         // it has several fields and all are equal.
         let is_renamed =
             |old: &Taken<'_>| matches!(new, Node::Map(all, ..) if all.len() > 1) && old.read.equals(new);
-        let fits = |old: &Taken<'_>| {
-            id_of(new).is_some() || old.key.zip(key).is_none_or(|(old, new)| old == new) || is_renamed(old)
+        let fits = |old: &Taken<'_>| match id_of(new) {
+            // A column and a card may both have the id 1, but one card may gain an optional field on its way.
+            Some(_) => has_fields_of(old.read, new) || has_fields_of(new, old.read),
+            None => old.key.zip(key).is_none_or(|(old, new)| old == new) || is_renamed(old),
         };
         let mut shared = SortedMap::<usize, usize>::new();
         for (field, value) in &fields {
@@ -106,11 +111,16 @@ impl<'a> Removed<'a> {
     }
 }
 
-/// The id of a record, or else all its plain fields. Each comes with a hash that only records of one type share.
+fn has_fields_of(record: &Node, other: &Node) -> bool {
+    let (Node::Map(fields, ..), Node::Map(others, ..)) = (record, other) else { return false };
+    others.keys().all(|key| fields.contains_key(key))
+}
+
+/// The id of a record, or else all its plain fields. Without an id, only records of one type share their hashes.
 fn identifying_fields(record: &Node) -> Vec<(u64, &Scalar)> {
     let Node::Map(entries, ..) = record else { return Vec::new() };
-    let names = hash(Vec::from_iter(entries.keys()));
     let id = id_of(record);
+    let names = id.is_none().then(|| hash(Vec::from_iter(entries.keys())));
     let fields = entries.iter().filter(|(name, _)| id.is_none_or(|(id, _)| id == *name));
     let plain = fields.filter_map(|(name, field)| Some((name, field.as_scalar()?)));
     plain.map(|(name, value)| (hash((names, name, hash_scalar(value))), value)).collect()

@@ -78,7 +78,9 @@ pub(super) fn merge(base: &Node, mine: &Node, theirs: &Node) -> Result<(Node, Ve
     }
     // A path with an index leads to another record once a colleague has inserted one above it.
     if changed_id(base, theirs).is_some() {
-        return Err(refusal("another record is in the place of the one that the form has shown"));
+        return Err(refusal(
+            "the record that the form has shown was deleted, or another record is in its place",
+        ));
     }
     let records = Records::of(base, mine, theirs);
     let top = Versions { base: Some(base), mine: Some(mine), theirs: Some(theirs) };

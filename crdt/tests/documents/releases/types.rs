@@ -13,11 +13,11 @@ use serde_json::{Map, Value as Json, json};
 use crate::support::Dice;
 
 /// A release knows the first few. The last variant has a field.
-pub const CHOICES: [&str; 3] = ["Low", "High", "Poll"];
+pub(super) const CHOICES: [&str; 3] = ["Low", "High", "Poll"];
 const UNKNOWN: &str = "Unknown";
 
 #[derive(Clone, PartialEq, Debug)]
-pub enum Type {
+pub(super) enum Type {
     Plain,
     Number,
     Text,
@@ -35,10 +35,10 @@ pub enum Type {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub struct Field {
-    pub name: &'static str,
-    pub ty: Type,
-    pub has_default: bool,
+pub(super) struct Field {
+    pub(super) name: &'static str,
+    pub(super) ty: Type,
+    pub(super) has_default: bool,
 }
 
 fn leaf(random: &mut Dice) -> Type {
@@ -69,7 +69,7 @@ fn records(random: &mut Dice, fields: Vec<(&'static str, [Type; 2])>) -> [Type; 
 }
 
 /// Two boards, whose cards have lists of items.
-pub fn draw_releases(random: &mut Dice) -> [Type; 2] {
+pub(super) fn draw_releases(random: &mut Dice) -> [Type; 2] {
     let mut leaves = |names: &[&'static str]| {
         let alike = |random: &mut Dice| match leaf(random) {
             Type::Choice { known, has_other } => [known, 3].map(|known| Type::Choice { known, has_other }),
@@ -88,11 +88,11 @@ pub fn draw_releases(random: &mut Dice) -> [Type; 2] {
 }
 
 impl Type {
-    pub fn fields(&self) -> &[Field] {
+    pub(super) fn fields(&self) -> &[Field] {
         if let Type::Struct(fields) = self { fields } else { &[] }
     }
 
-    pub fn default_value(&self) -> Json {
+    pub(super) fn default_value(&self) -> Json {
         match self {
             Type::Plain | Type::Text => json!(""),
             Type::Number | Type::Counter => json!(0),
@@ -102,7 +102,7 @@ impl Type {
         }
     }
 
-    pub fn add_rules(&self, shape: Shape, pattern: &str) -> Shape {
+    pub(super) fn add_rules(&self, shape: Shape, pattern: &str) -> Shape {
         match self {
             Type::Text => shape.text(pattern),
             Type::Counter => shape.counter(pattern),
@@ -118,10 +118,10 @@ impl Type {
 
 thread_local! {
     /// The type that [`Board`] stands for.
-    pub static RELEASE: RefCell<Type> = const { RefCell::new(Type::Plain) };
+    pub(super) static RELEASE: RefCell<Type> = const { RefCell::new(Type::Plain) };
 }
 
-pub struct Board(pub Json);
+pub(super) struct Board(pub(super) Json);
 
 impl Serialize for Board {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

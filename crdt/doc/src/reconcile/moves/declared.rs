@@ -301,7 +301,8 @@ impl<'a> Write<'a> {
         let Some(reading) = reader(&with_originals.to_value()) else { return };
         let read = Namesakes::of(&reading, &self.records);
         for (record, stored) in originals {
-            if let Some(read) = self.records.id(&stored).and_then(|(_, id)| read.only(id, &record.value)) {
+            let Some((_, id)) = self.records.id(&stored) else { continue };
+            if let [read] = read.holders(id, &record.value)[..] {
                 keep_unread(&mut record.value, read, &stored, &self.records.shape().below(&record.keys));
             }
         }

@@ -53,7 +53,10 @@ pub(super) fn replace_earlier_copies(
             continue;
         }
         let Some(stored) = state.value_of(&original) else { continue };
-        if let Some(read) = read.as_ref().and_then(|read| read.only(id.1, &new)) {
+        let readings = read.as_ref().map(|read| read.holders(id.1, &new)).unwrap_or_default();
+        // The old value may have held the copy too. If both read alike, it does not matter which is the original.
+        let of_original = readings.iter().find(|read| !is_copy_of(&Node::of_value(read), &value));
+        if let Some(read) = of_original.or(readings.first()) {
             keep_unread(&mut new, read, &stored, &Shape::new());
         }
         let mut written = Vec::new();

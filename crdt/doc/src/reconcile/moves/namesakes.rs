@@ -43,11 +43,10 @@ impl<'v> Namesakes<'v> {
         }
     }
 
-    /// The record that has an id and the type of `record`, unless there are several.
-    pub(super) fn only(&self, id: &Value, record: &Node) -> Option<&'v Value> {
-        let mut holders = self.0.get(&id.to_string())?.iter().filter(|holder| is_alike(holder, record));
-        let first = holders.next()?;
-        holders.next().is_none().then_some(*first)
+    /// The records that have an id and the type of `record`.
+    pub(super) fn holders(&self, id: &Value, record: &Node) -> Vec<&'v Value> {
+        let holders = self.0.get(&id.to_string()).into_iter().flatten();
+        holders.copied().filter(|holder| is_alike(holder, record)).collect()
     }
 
     /// Whether more than `limit` records have an id and the type of `record`. A column and a card may both have the id 1.
