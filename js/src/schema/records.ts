@@ -23,7 +23,7 @@ export function isRecord(field: Field, value: unknown, records: Records | undefi
  * A field and all fields below it, each with its pattern. A recursive schema has no end, so a lazy field that has been entered
  * before is entered again only where one of the values has content.
  */
-function* fieldsIn(
+export function* fieldsIn(
   field: Field,
   values: readonly unknown[] = [],
   pattern = '',
@@ -61,6 +61,11 @@ export function hidesMaps(field: Field, stored: unknown, input: unknown): boolea
   return !readsMaps && !isScalar(input) && holdsMaps(stored)
 }
 
+/** Whether a stored value can get the container of a field. A set reads a list of records as empty, but cannot hold those. */
+export function canHold(field: Field, stored: unknown): boolean {
+  return field.accepts(stored) && (field.setRule === undefined || (stored as unknown[]).every(isScalar))
+}
+
 /** Whether a field is a set or has one inside, whose concurrent members a replacement would lose. */
 export function hasSets(field: Field): boolean {
   return Array.from(fieldsIn(field)).some(([{ setRule }]) => setRule !== undefined)
@@ -75,7 +80,10 @@ export function declaredRules(field: Field, records: Records, getValues: () => r
   const movables = new Set<string>()
   const names = new Set<string>()
   for (const [{ isMovable, intent, parts }, pattern] of fieldsIn(field, field.varies ? getValues() : [])) {
-    for (const { keys } of parts?.variants?.all ?? (parts ? [parts] : [])) for (const key of keys) names.add(key)
+    for (const { keys, at } of parts?.variants?.all ?? (parts ? [parts] : [])) {
+      // A container that no rule names is written in a later step, so Rust does not find it in the value.
+      for (const key of keys) if (at(key)?.hasNoRule !== true) names.add(key)
+    }
     // Several variants may have the same pattern.
     if (isMovable && !movables.has(pattern)) {
       movables.add(pattern)
