@@ -1,19 +1,17 @@
 import { fromBase64, toBase64 } from '../base64.js'
-import { covers, Permission, rebase, withReuse, type RawDoc, type RawSession } from '../generated/bindings.js'
+import { covers, Permission, rebase, type RawDoc, type RawSession } from '../generated/bindings.js'
 import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
+import { nextStep, type DaemonSays, type Local, type Step } from './next-step.js'
 import { encodeTabs } from './presence.js'
 import { contentOf } from '../storage/catalogue.js'
 import { withClaim } from '../storage/claim.js'
-import { generationOf, hasUnsentReuse, noteOfSuccessor, type Note } from '../storage/note.js'
+import { generationOf, type Note } from '../storage/note.js'
 import { newReplica, noSpans, type Spans } from '../storage/replica.js'
 import type { StatusError } from '../status.js'
 import type { Queues } from '../tasks.js'
-
-const MISSED_DELETION =
-  'the deletion, because the name was reused without this device knowing; delete it again'
 
 interface Rebased {
   delta: Uint8Array
@@ -128,59 +126,12 @@ export class Hosted {
 
   /** Brings the session and the copy up to date with each other. `isUploaded` says that the daemon has all stored documents. */
   update(isUploaded: boolean): void {
-    const [session, copy, { name, replica }] = [this.#session, this.copy, this.copy]
     if (this.#hasReceived) {
       this.#hasReceived = false
-      replica.announce()
-      copy.save()
+      this.copy.replica.announce()
+      this.copy.save()
     }
-    if (!copy.isLoaded) return
-    if (this.isOfOtherDocument) {
-      // The next connection takes the id from the store, so it must not start before that is written.
-      if (copy.isSettled) this.#events.onConflict()
-      return
-    }
-    if (hasUnsentReuse(replica.note)) {
-      this.#confirmReuse()
-      return
-    }
-    this.#completePredecessors()
-    if (replica.note.deletion !== undefined) this.#learnDeletion(replica.note.deletion)
-    const mayBeMisjudged = this.#seemedEmpty && this.#isRequested && replica.note.deletion === undefined
-    if (this.#isRequested) this.#supply()
-    const tombstone = session.tombstone(this.id)
-    // Any tombstone deletes a document that seems empty, even an unrelated one. The next connection knows the version.
-    if (tombstone !== undefined && mayBeMisjudged && this.#hasStoredContent && copy.failure === undefined) {
-      this.#events.onConflict()
-      return
-    }
-    if (session.isNameReused(this.id) && this.#followName(tombstone)) return
-    if (tombstone !== undefined) {
-      this.#noteDeletion(tombstone)
-      return
-    }
-    const permission = session.permission(this.id, false)
-    copy.acknowledge(session.acknowledged(this.id))
-    // The connection may end now, and only the store remembers a closed document, so its last acknowledgement is stored at once.
-    const { stored, isOpen } = this.#data.states.get(name)
-    const isDone = replica.unsynced === 0 && (stored?.unsynced ?? 0) > 0 && !isOpen
-    // A further write waits until the copy has settled, because each write leads here again and would keep it busy.
-    if (isDone && (!this.#wasDone || copy.isSettled) && copy.failure === undefined)
-      copy.refresh().catch(() => undefined)
-    this.#wasDone = isDone
-    if (this.#epoch === undefined) return
-    session.stored(performance.now(), this.id, copy.storedVersion)
-    if (permission < Permission.Read || !session.hasReceived(this.id)) return
-    copy.addNote({ isDownloaded: true })
-    // This daemon may lack edits that another one has acknowledged.
-    if (
-      isUploaded ||
-      permission === Permission.Read ||
-      !this.#initial ||
-      covers(session.acknowledged(this.id), this.#initial)
-    ) {
-      this.#caughtUpAt ??= replica.version
-    }
+    this.#take(nextStep(this.#local), isUploaded)
   }
 
   /** What is wrong with the stored document. One that the app has open reports most of that by itself. */
@@ -219,6 +170,12 @@ export class Hosted {
     return isLoaded && idOf(name, generationOf(replica.note)) !== this.id
   }
 
+  get #local(): Local {
+    const { name, replica, isLoaded, isSettled } = this.copy
+    const hasFiles = this.#data.files.of(name).length > 0
+    return { replica, isLoaded, isSettled, isOfOtherDocument: this.isOfOtherDocument, hasFiles }
+  }
+
   get #hasStoredContent(): boolean {
     const stored = this.#data.catalogue.entries.get(this.copy.name)
     return stored !== undefined && contentOf(stored) !== undefined
@@ -240,23 +197,82 @@ export class Hosted {
     await this.copy.replaceBy({ ...rebased, note }).catch(() => undefined)
   }
 
-  #noteDeletion(tombstone: Spans): void {
-    const { note } = this.copy.replica
-    // The version of a tombstone includes edits that the daemon has never stored, so it acknowledges only the deletion.
-    const own = note.isDeletionSent ? undefined : note.deletion
-    const isSent = own === undefined || covers(this.#session.acknowledged(this.id), fromBase64(own))
-    const deletion = this.#session.isNameReused(this.id) ? withReuse(tombstone) : tombstone
-    this.copy.addNote({ deletion: toBase64(deletion), ...(isSent && { isDeletionSent: true }) })
+  #take(step: Step, isUploaded: boolean): void {
+    const { copy } = this
+    switch (step.type) {
+      case 'wait':
+        return
+      case 'reconnect':
+        this.#events.onConflict()
+        return
+      case 'awaitReuse':
+        if (covers(this.#session.acknowledged(idOf(copy.name, step.generation)), step.tombstone))
+          copy.addNote({ sentPredecessors: step.generation + 1 })
+        return
+      case 'ask': {
+        const daemonSays = this.#ask()
+        this.#take(nextStep(this.#local, daemonSays), isUploaded)
+        return
+      }
+      case 'followName':
+        if (step.keepsContent) copy.addNote(step.note)
+        else copy.replaceBy({ note: step.note }).catch(() => undefined)
+        return
+      case 'noteDeletion':
+        copy.addNote(step.note)
+        return
+      case 'send':
+        this.#recordAcknowledgement()
+        this.#recordProgress(isUploaded)
+    }
   }
 
-  /** Records that the daemon has stored the oldest unsent reuse of the name, if it has. */
-  #confirmReuse(): void {
-    const { name, replica } = this.copy
-    const { predecessors = [], sentPredecessors = 0 } = replica.note
-    const tombstone = predecessors[sentPredecessors]
-    const acknowledged = this.#session.acknowledged(idOf(name, sentPredecessors))
-    if (tombstone !== undefined && covers(acknowledged, fromBase64(tombstone)))
-      this.copy.addNote({ sentPredecessors: sentPredecessors + 1 })
+  /** Gives the session what it lacks of the copy, and returns what it then knows of the document. */
+  #ask(): DaemonSays {
+    const [session, copy] = [this.#session, this.copy]
+    this.#completePredecessors()
+    const { deletion } = copy.replica.note
+    if (deletion !== undefined) this.#learnDeletion(deletion)
+    // Supplying the document ends the request, so this has to be read first.
+    const wasTakenForEmpty = this.#seemedEmpty && this.#isRequested && deletion === undefined
+    if (this.#isRequested) this.#supply()
+    return {
+      tombstone: session.tombstone(this.id),
+      isNameReused: session.isNameReused(this.id),
+      acknowledged: session.acknowledged(this.id),
+      isMisjudged: wasTakenForEmpty && this.#hasStoredContent && copy.failure === undefined,
+    }
+  }
+
+  #recordAcknowledgement(): void {
+    const { copy } = this
+    copy.acknowledge(this.#session.acknowledged(this.id))
+    // The connection may end now, and only the store remembers a closed document, so its last acknowledgement is stored at once.
+    const { stored, isOpen } = this.#data.states.get(copy.name)
+    const isDone = copy.replica.unsynced === 0 && (stored?.unsynced ?? 0) > 0 && !isOpen
+    // A further write waits until the copy has settled, because each write leads here again and would keep it busy.
+    if (isDone && (!this.#wasDone || copy.isSettled) && copy.failure === undefined)
+      copy.refresh().catch(() => undefined)
+    this.#wasDone = isDone
+  }
+
+  /** Tells the session what is stored, and notes when the copy has caught up. */
+  #recordProgress(isUploaded: boolean): void {
+    const [session, copy] = [this.#session, this.copy]
+    if (this.#epoch === undefined) return
+    session.stored(performance.now(), this.id, copy.storedVersion)
+    const permission = session.permission(this.id, false)
+    if (permission < Permission.Read || !session.hasReceived(this.id)) return
+    copy.addNote({ isDownloaded: true })
+    // This daemon may lack edits that another one has acknowledged.
+    if (
+      isUploaded ||
+      permission === Permission.Read ||
+      !this.#initial ||
+      covers(session.acknowledged(this.id), this.#initial)
+    ) {
+      this.#caughtUpAt ??= copy.replica.version
+    }
   }
 
   /** The copy follows a name before the tombstone has arrived. A restored daemon needs the writers in that. */
@@ -265,30 +281,6 @@ export class Hosted {
     const known = (generation: number) => this.#session.tombstone(idOf(name, generation)) ?? noSpans()
     const predecessors = replica.note.predecessors?.map((_, generation) => toBase64(known(generation)))
     if (predecessors !== undefined) this.copy.addNote({ predecessors })
-  }
-
-  /**
-   * Makes the copy one of the document to which the daemon has given the name, unless it has anything of the deleted
-   * one. Returns whether it does.
-   */
-  #followName(tombstone: Spans | undefined): boolean {
-    const { name, replica } = this.copy
-    const note = noteOfSuccessor(replica.note, tombstone ?? noSpans(), true)
-    const hasFiles = this.#data.files.of(name).length > 0
-    if (replica.note.isDeletedByName && !replica.note.isDeletionSent) {
-      this.copy.replaceBy({ note: { ...note, dropped: [MISSED_DELETION] } }).catch(() => undefined)
-      return true
-    }
-    if (replica.note.deletion !== undefined) {
-      if (!replica.isUnedited || replica.unsynced > 0 || hasFiles) return false
-      this.copy.replaceBy({ note }).catch(() => undefined)
-      return true
-    }
-    // What the app has written under the name before it ever met a daemon is meant for the document that has the name.
-    const isNew = !replica.note.isDownloaded
-    const canStay = tombstone === undefined ? isNew : replica.isUnedited && (isNew || !hasFiles)
-    if (canStay) this.copy.addNote(note)
-    return canStay
   }
 
   #learnDeletion(version: string): void {

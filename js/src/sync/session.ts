@@ -1,4 +1,5 @@
 import { fromBase64 } from '../base64.js'
+import { isEqual } from '../equal.js'
 import { covers, Permission, RawSession } from '../generated/bindings.js'
 import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
@@ -19,8 +20,15 @@ const MAX_UNSTORED = 1024
 /** A daemon may announce new permissions in many small steps, and checking them takes a look at every document. */
 const ACCESS_REVIEW_MS = 1000
 
-/** What a session has told the daemon about a document, unless that is the epoch of its local copy. */
-const [NOTHING, DELETED, FORGOTTEN] = ['', 'deleted', 'forgotten']
+/** What a session has told the daemon about a document. */
+type Told =
+  | { readonly type: 'nothing' | 'deleted' | 'forgotten' }
+  /** The name is reused, and the daemon has confirmed the tombstones of this many predecessors, but not of all. */
+  | { readonly type: 'reuse'; readonly sentPredecessors: number }
+  /** The version of the local copy in this epoch. */
+  | { readonly type: 'content'; readonly epoch: string }
+
+const NOTHING: Told = { type: 'nothing' }
 
 type SessionEvent =
   | { type: 'hello' }
@@ -42,7 +50,7 @@ export interface SessionEvents {
 
 /** What one connection has exchanged about a document. Everything that outlasts it is in the document's `DocState`. */
 interface Exchange {
-  told: string
+  told: Told
   /** Which of the documents with that name it is about. */
   readonly generation: number
   /** The daemon's last refusal, and how many edits were unsent then. It has no error if the edits are only withheld. */
@@ -51,11 +59,16 @@ interface Exchange {
   progress?: Progress | undefined
 }
 
-function toldOf(stored: Entry | undefined): string {
+function toldOf(stored: Entry | undefined): Told {
   if (stored === undefined) return NOTHING
-  if (hasUnsentReuse(stored)) return `${String(stored.sentPredecessors)} predecessors`
-  if (stored.deletion !== undefined) return DELETED
-  return stored.isForgotten ? FORGOTTEN : stored.epoch
+  if (hasUnsentReuse(stored)) return { type: 'reuse', sentPredecessors: stored.sentPredecessors ?? 0 }
+  if (stored.deletion !== undefined) return { type: 'deleted' }
+  return stored.isForgotten ? { type: 'forgotten' } : { type: 'content', epoch: stored.epoch }
+}
+
+/** A session cannot take back what it has told the daemon. A deletion only adds to that. */
+function canFollow(before: Told, after: Told): boolean {
+  return before.type === 'nothing' || after.type === 'deleted' || isEqual(before, after)
 }
 
 /**
@@ -269,7 +282,7 @@ export class Session {
   }
 
   #isOpen(name: string): boolean {
-    const isForgotten = this.#exchanges.get(name)?.told === FORGOTTEN
+    const isForgotten = this.#exchanges.get(name)?.told.type === 'forgotten'
     return this.#data.states.get(name).isOpen && !isForgotten && this.#wants(name)
   }
 
@@ -334,9 +347,7 @@ export class Session {
 
     const exchange = this.#exchangeOf(name)
     const told = toldOf(stored)
-    // A session cannot take back what it has told the daemon. A deletion only adds to that.
-    const isReplaced = exchange.told !== NOTHING && exchange.told !== told && told !== DELETED
-    if (isReplaced || exchange.generation !== generationOf(stored)) {
+    if (!canFollow(exchange.told, told) || exchange.generation !== generationOf(stored)) {
       this.#events.onEnd()
       return
     }
@@ -348,13 +359,13 @@ export class Session {
     for (const [generation, tombstone] of predecessors.slice(0, sentPredecessors + 1).entries()) {
       this.raw.learn(performance.now(), idOf(name, generation), fromBase64(tombstone), true, edits > 0)
     }
-    if (told === FORGOTTEN || hasUnsentReuse(stored)) this.raw.ignore(this.#idOf(name))
+    if (told.type === 'forgotten' || told.type === 'reuse') this.raw.ignore(this.#idOf(name))
     else {
       // The version in a stale entry may be too high. The session gets the right one when it loads the document.
       const content = stored === undefined || isStale ? undefined : contentOf(stored)
       const version = stored?.deletion ?? content
       const spans = version === undefined ? noSpans() : fromBase64(version)
-      this.raw.learn(performance.now(), this.#idOf(name), spans, told === DELETED, edits > 0)
+      this.raw.learn(performance.now(), this.#idOf(name), spans, told.type === 'deleted', edits > 0)
     }
     if (this.#isActive(name)) this.#mark(name)
     else this.#events.onChange()
@@ -559,12 +570,12 @@ export class Session {
   #reviewAccess(): boolean {
     let hasAsked = false
     for (const [name, { told }] of this.#exchanges) {
-      if (told === DELETED || !this.#isInPrefix(name)) continue
+      if (told.type === 'deleted' || !this.#isInPrefix(name)) continue
       const permission = this.raw.permission(this.#idOf(name), false)
       this.#noteAccess(name, permission)
 
       const isUndecided = permission === Permission.Unknown && this.raw.mayGrantMore(this.#idOf(name))
-      if (!isUndecided || told === FORGOTTEN || this.#subscriptions.reasonOf(name) !== undefined) continue
+      if (!isUndecided || told.type === 'forgotten' || this.#subscriptions.reasonOf(name) !== undefined) continue
       this.#subscriptions.set(name, 'unlisted')
       hasAsked ||= this.#subscriptions.has(name)
     }
