@@ -27,6 +27,7 @@ export type SyncErrorCode =
   | 'unsent-edits'
   | 'edits-dropped'
   | 'attachment-damaged'
+  | 'outdated'
   | 'not-a-member'
   | 'incomplete'
   | 'skipped'
@@ -58,6 +59,11 @@ export interface Status {
   readonly upload?: { readonly size: number; readonly sent: number }
   /** Being offline is not an error. */
   readonly error?: StatusError
+  /**
+   * Whether the user may write, as a daemon has last said, also before an offline start. It is undefined until one has. In the status
+   * of a workspace it is about all documents, and undefined if they differ. It is not enumerable, so a copy of the status lacks it.
+   */
+  readonly canWrite?: boolean | undefined
 }
 
 /** A local document with changes that no daemon has. */

@@ -325,6 +325,7 @@ export class Workspace<Row = unknown> {
       data.tabs.onFact(({ kind }) => {
         if (kind === 'upload') this.#updateSoon()
       }),
+      data.rights.onChange(this.#updateSoon),
       data.onCleared(this.#restartFirstSync.bind(this)),
       data.onAccountChange(() => {
         this.#endedBy ??= exclusionFrom(data, target)
@@ -540,6 +541,7 @@ export class Workspace<Row = unknown> {
       state: state === 'synced' && !this.#hasSynced ? 'syncing' : state,
       unsynced: states.unsentCount + this.#stranded.length + this.lateEdits.count,
       upload: states.upload(() => true),
+      canWrite: this.#scope?.canWrite(),
       error:
         this.#endedBy ??
         error ??
@@ -558,7 +560,13 @@ export class Workspace<Row = unknown> {
       this.#rows?.close(this.#isOthers)
       if (scope !== undefined) hub.closeScope(scope, true)
       this.#status.emit()
-      await Promise.all([this.#rows?.save(), this.#marking, hub.data.copies.settle(), hub.data.states.save()])
+      await Promise.all([
+        this.#rows?.save(),
+        this.#marking,
+        hub.data.copies.settle(),
+        hub.data.states.save(),
+        hub.data.rights.save(),
+      ])
       hub.release()
       for (const result of results) if (result.status === 'rejected') throw result.reason
     })

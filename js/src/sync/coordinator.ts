@@ -80,6 +80,10 @@ export class Coordinator {
     return this.#presence
   }
 
+  get replica(): Replica {
+    return this.#replica
+  }
+
   get scope(): Scope | undefined {
     return this.#scope
   }
@@ -107,7 +111,8 @@ export class Coordinator {
   async start(connection: Scope | Target | undefined, unstored: readonly StoredRecord[]): Promise<void> {
     const target = connection && 'target' in connection ? connection.target : connection
     try {
-      await this.#copy.load()
+      // The first status already says whether the user may write.
+      await Promise.all([this.#copy.load(), this.#hub.data.rights.whenLoaded()])
       this.#awaitsSuccessor = this.#replica.note.deletion !== undefined
       if (this.#awaitsSuccessor) await this.#followName()
       for (const record of unstored) this.#replica.load(record)
@@ -248,6 +253,7 @@ export class Coordinator {
         const isCounted = this.#ownsScope && !(before.isOpen && after.isOpen)
         if (name === this.#name || isCounted) this.#updateSoon()
       }),
+      data.rights.onChange(this.#updateSoon),
       data.onAccountChange(() => {
         this.#endedBy ??= exclusionFrom(data, this.#scope?.target)
         if (this.#endedBy !== undefined) this.close(false).catch(() => undefined)
@@ -319,7 +325,8 @@ export class Coordinator {
     if (countsClosed) unsynced += states.unsentCountOfClosed - (docState.isOpen ? 0 : countUnsent(docState))
     const gravest = this.#error(error) ?? (countsClosed ? states.dangerToClosed : undefined)
     const delay = unsynced > 0 && state !== 'offline' ? this.#scope?.report.delay : undefined
-    return { state, unsynced, upload: states.upload(isCounted), error: gravest ?? delay }
+    const canWrite = this.#scope?.canWrite(this.#name)
+    return { state, unsynced, upload: states.upload(isCounted), error: gravest ?? delay, canWrite }
   }
 
   /** The gravest of the document's errors. `reported` is that of its connection. */

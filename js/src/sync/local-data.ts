@@ -23,6 +23,7 @@ import type { Unsubscribe } from '../types.js'
 import { Copies } from './copies.js'
 import { DocStates } from './doc-states.js'
 import type { AccountTabs } from './messages.js'
+import { Rights } from './rights.js'
 import type { StatusError } from '../status.js'
 import { Tabs } from './tabs.js'
 
@@ -53,6 +54,7 @@ export class LocalData {
   readonly copies: Copies
   readonly files: LocalFiles
   readonly states: DocStates
+  readonly rights: Rights
   readonly vaults = new Set<OpenVault>()
   readonly #accountChanges = new Listeners<undefined>()
   readonly #clearings = new Listeners<undefined>()
@@ -74,6 +76,7 @@ export class LocalData {
     this.copies = new Copies(this.partition, this.catalogue, this.tabs)
     this.files = new LocalFiles(this.partition, this.tabs)
     this.states = new DocStates(this.copies, this.files, this.tabs)
+    this.rights = new Rights(this.partition, this.tabs)
     this.tabs.onMessage('account', this.#setAccount.bind(this))
     this.tabs.onMessage('moved', this.#moves.emit.bind(this.#moves))
     this.tabs.onMessage('ended', this.#end.bind(this))
@@ -148,7 +151,7 @@ export class LocalData {
     const { id, servers, user } = this.#account
     this.#loading = undefined
     this.checkCopies()
-    const [ended] = await Promise.all([listEnded(this.store), this.whenLoaded()])
+    const [ended] = await Promise.all([listEnded(this.store), this.whenLoaded(), this.rights.reload()])
     if (ended.includes(id)) this.#end(LOGGED_OUT)
     for (const name of servers.length === 0 ? this.tabs.names('open') : []) {
       const holder = await findHolder(this.store, await listAccounts(this.store), user, name, false)
@@ -165,9 +168,9 @@ export class LocalData {
     return this.#exits.add(listener)
   }
 
-  /** Resolves when the entries and the states are stored, or have failed to be. */
+  /** Resolves when the entries, the states and the rights are stored, or have failed to be. */
   async save(isUrgent = false): Promise<void> {
-    await Promise.all([this.catalogue.save(isUrgent), this.states.save(isUrgent)])
+    await Promise.all([this.catalogue.save(isUrgent), this.states.save(isUrgent), this.rights.save(isUrgent)])
   }
 
   /** Starts to write before it returns. */
@@ -230,7 +233,12 @@ export class LocalData {
 
   async #load(): Promise<void> {
     try {
-      await Promise.all([this.catalogue.load(), this.files.load(), this.states.load()])
+      await Promise.all([
+        this.catalogue.load(),
+        this.files.load(),
+        this.states.load(),
+        this.rights.whenLoaded(),
+      ])
     } catch (error) {
       if (!isTolerable(error)) throw error
     }

@@ -37,6 +37,14 @@ export interface Progress {
   readonly presence: readonly [string, string][]
 }
 
+/** What a daemon has said about the right to write. */
+export interface Right {
+  /** It names an interest, or one document of it. */
+  readonly name: string
+  /** It is undefined if the documents of a prefix differ. */
+  readonly canWrite: boolean | undefined
+}
+
 /** A file that is attached to a document, as this device knows it. */
 export interface LocalFile {
   readonly name: string
@@ -111,6 +119,7 @@ interface Messages {
   /** The unsent changes of this document are gone on purpose. */
   discarded: { readonly name: string }
   access: { readonly name: string; readonly isWithdrawn: boolean }
+  rights: readonly Right[]
   retry: null
   ended: StatusError
 }

@@ -40,6 +40,8 @@ export class Scope implements Member {
   readonly #id = newReplicaId()
   readonly #data: LocalData
   readonly #links: Links
+  /** The interest with which it was opened, which outlasts `linger`. */
+  readonly #openedFor: Interest
   readonly #lockName: string
   readonly #lock: Lock
   readonly #backoff: Backoff
@@ -63,7 +65,7 @@ export class Scope implements Member {
     this.target = target
     this.#data = data
     this.#links = links
-    this.#interest = interest
+    this.#interest = this.#openedFor = interest
     this.#backoff = new Backoff(target.servers.every(isLoopback) ? LONGEST_LOOPBACK_PAUSE_MS : undefined)
     this.#lockName = `${data.location} ${interest.isPrefix ? 'prefix' : 'name'} ${interest.name}`
     this.#lock = new Lock(this.#lockName, this.restart.bind(this))
@@ -93,6 +95,11 @@ export class Scope implements Member {
       : this.#data.tabs.facts('lock', this.#lockName).map(([, report]) => report)
     // A tab that has just lost the lock may still claim it, so a connected one is preferred.
     return reports.find(({ state }) => state === 'synced' || state === 'syncing') ?? this.#ownReport()
+  }
+
+  /** What a daemon has last said about the right to write one of its documents, or all of them. */
+  canWrite(doc?: string): boolean | undefined {
+    return this.#data.rights.canWrite(this.#openedFor, doc)
   }
 
   /**

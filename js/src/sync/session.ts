@@ -1,6 +1,6 @@
 import { fromBase64 } from '../base64.js'
 import { isEqual } from '../equal.js'
-import { covers, Permission, RawSession } from '../generated/bindings.js'
+import { covers, Permission, RawSession, Writable } from '../generated/bindings.js'
 import { idOf, nameOf } from '../generations.js'
 import { newReplicaId } from '../replica-id.js'
 import { FORBIDDEN, isRefusal, OTHER_DELETED, READ_ONLY, type StatusError } from '../status.js'
@@ -450,6 +450,7 @@ export class Session {
 
   #handleGreeting(): void {
     this.#hasHello = true
+    this.#noteRightsInPrefixes()
     const { states, tabs } = this.#data
     for (const name of [...tabs.names('open'), ...states.unsentNames]) {
       if (this.#exchanges.has(name)) this.#mark(name)
@@ -575,7 +576,8 @@ export class Session {
       this.#noteAccess(name, permission)
 
       const isUndecided = permission === Permission.Unknown && this.raw.mayGrantMore(this.#idOf(name))
-      if (!isUndecided || told.type === 'forgotten' || this.#subscriptions.reasonOf(name) !== undefined) continue
+      if (!isUndecided || told.type === 'forgotten' || this.#subscriptions.reasonOf(name) !== undefined)
+        continue
       this.#subscriptions.set(name, 'unlisted')
       hasAsked ||= this.#subscriptions.has(name)
     }
@@ -586,8 +588,29 @@ export class Session {
     return hasAsked
   }
 
+  #noteRightsInPrefixes(): void {
+    for (const interest of this.#interests) {
+      const writable = interest.isPrefix ? this.raw.writableIn(interest.name) : Writable.Unknown
+      if (writable === Writable.Unknown) continue
+      this.#data.rights.note(interest, writable === Writable.Part ? undefined : writable === Writable.All)
+    }
+  }
+
+  /** An errand is within no interest, so the token of another document never decides on its right. */
+  #noteRight(name: string): void {
+    const { rights } = this.#data
+    for (const interest of this.#interests) {
+      // One answer for a whole prefix saves an entry for each of its documents.
+      const isCovered = interest.isPrefix && rights.canWrite(interest) !== undefined
+      if (isCovered || !includes(interest, name)) continue
+      const canWrite = this.raw.canWrite(this.#idOf(name))
+      if (canWrite !== undefined) rights.note(interest, canWrite, interest.isPrefix ? name : undefined)
+    }
+  }
+
   #noteAccess(name: string, permission: Permission): void {
     const { states } = this.#data
+    this.#noteRight(name)
     if (permission >= Permission.Read) states.noteAccess(name, false)
     // The token of a single document says nothing about what the user may read in a workspace.
     else if (permission === Permission.None && this.#isInPrefix(name) && states.get(name).exists)

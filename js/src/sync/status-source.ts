@@ -11,6 +11,7 @@ export interface Reading {
   unsynced: number
   upload: Status['upload']
   error: StatusError | undefined
+  canWrite?: boolean | undefined
 }
 
 /** The status of a document or a workspace, and those who wait for it. */
@@ -25,14 +26,17 @@ export class StatusSource {
 
   /** It stays the same object until something in it changes. */
   get status(): Status {
-    const { state, unsynced, upload, error } = this.#readUnlessCrashed()
+    const { state, unsynced, upload, error, canWrite } = this.#readUnlessCrashed()
     const status: Status = {
       state: state === 'synced' && unsynced > 0 ? 'syncing' : state,
       unsynced,
       ...(upload && { upload: Object.freeze(upload) }),
       ...(error && { error: Object.freeze({ code: error.code, message: error.message }) }),
     }
-    if (!isEqual(status, this.#status)) this.#status = Object.freeze(status)
+    if (isEqual(status, this.#status) && canWrite === this.#status.canWrite) return this.#status
+    // Apps compare a status with `{ state: 'synced', unsynced: 0 }`, which a further enumerable key would break.
+    Object.defineProperty(status, 'canWrite', { value: canWrite })
+    this.#status = Object.freeze(status)
     return this.#status
   }
 
@@ -69,7 +73,8 @@ export class StatusSource {
   #readUnlessCrashed(): Reading {
     const error = crashError()
     if (error === undefined) return this.#read()
-    return { state: 'offline', unsynced: this.#status.unsynced, upload: undefined, error }
+    const { unsynced, canWrite } = this.#status
+    return { state: 'offline', unsynced, upload: undefined, error, canWrite }
   }
 
   #listen(listener: () => void): Unsubscribe {

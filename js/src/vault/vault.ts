@@ -528,7 +528,7 @@ export class Vault<Row = unknown> extends Workspace<Row> {
   }
 
   #read(): Reading {
-    const { state, upload } = this.#parts.carriers.status
+    const { state, upload, canWrite } = this.#parts.carriers.status
     if (this.#closing !== undefined)
       return {
         state: 'offline',
@@ -542,6 +542,7 @@ export class Vault<Row = unknown> extends Workspace<Row> {
       state: state === 'synced' && !isDone() ? 'syncing' : state,
       unsynced: this.#countUnsent(),
       upload,
+      canWrite: this.#parts.membership.writeRefusal === undefined && canWrite,
       error: errors[0],
     }
   }

@@ -40,6 +40,17 @@ pub enum Permission {
     Write,
 }
 
+/// Which documents of a prefix the daemon lets a connection write.
+#[wasm_bindgen]
+pub enum Writable {
+    /// The daemon has not said so yet.
+    Unknown,
+    Nothing,
+    /// It depends on the document.
+    Part,
+    All,
+}
+
 /// Throws unless a document can have this name.
 #[wasm_bindgen(js_name = checkName)]
 pub fn check_name(name: &str) -> Result<()> {
@@ -135,6 +146,34 @@ impl RawSession {
             }
         }
         Ok(most)
+    }
+
+    /// Whether the daemon lets this connection write a document, if it has said so.
+    #[wasm_bindgen(js_name = canWrite)]
+    pub fn can_write(&self, name: &str) -> Result<Option<bool>> {
+        let name = parse_name(name)?;
+        Ok(self.mux.node(&name).peer_lets_write(LINK, &name))
+    }
+
+    #[wasm_bindgen(js_name = writableIn)]
+    pub fn writable_in(&self, prefix: &str) -> Result<Writable> {
+        let wanted = parse_interest(prefix, true)?;
+        let mut found = Writable::Nothing;
+        // A lane is told all prefixes, but only its own names.
+        for node in self.mux.nodes() {
+            let Some(writable) = node.peer_writable(LINK) else { return Ok(Writable::Unknown) };
+            if writable.includes_all(&wanted) {
+                return Ok(Writable::All);
+            }
+            if is_undecided(node, &wanted) {
+                return Ok(Writable::Unknown);
+            }
+            // A daemon that decides on request may grant any name when it is asked.
+            if node.peer_decided(LINK).is_some() || writable.meet(&wanted) != Interest::default() {
+                found = Writable::Part;
+            }
+        }
+        Ok(found)
     }
 
     /// Whether the daemon may allow more for a document if the client subscribes to its name.

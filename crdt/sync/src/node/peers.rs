@@ -36,6 +36,15 @@ impl<D: Document> Node<D> {
         self.links.get(&link).filter(|link| link.handshake.peer().is_some()).map(|link| link.scope.writable())
     }
 
+    /// Whether the peer on this link lets this node write a document. It is `None` before the handshake, and while a peer
+    /// that [decides on request](Self::decide_on_request) has neither granted that nor decided on this very name. `O(interest)`.
+    pub fn peer_lets_write(&self, link: LinkId, doc: &DocId) -> Option<bool> {
+        let is_granted = self.peer_writable(link)?.includes(doc);
+        // A name may get more than the prefix that includes it.
+        let is_final = self.peer_decided(link).is_none_or(|decided| decided.names.contains(doc));
+        (is_granted || is_final).then_some(is_granted)
+    }
+
     /// The former name of [`peer_writable`](Self::peer_writable).
     #[deprecated(since = "0.4.0", note = "use `peer_writable`")]
     pub fn peer_takes(&self, link: LinkId) -> Option<&Interest> {
