@@ -17,6 +17,7 @@ import { checkMovable, type Movable } from './handles/moves.js'
 import { checkName } from './generated/bindings.js'
 import { init } from './init.js'
 import { Listeners } from './listeners.js'
+import { review, type Review } from './review.js'
 import { explain, isTolerable } from './storage/partition.js'
 import { decodeRecord } from './storage/record.js'
 import { collectGarbage, discardChanges, reuseName } from './sync/changes.js'
@@ -172,6 +173,15 @@ export class SyncedDoc extends Doc {
   /** Drops the unsent edits and attachments of all tabs. If there were edits, the document is empty until the daemon's copy arrives. */
   async discard(): Promise<void> {
     await discardChanges(this.#coordinator.hub.data, this.name)
+  }
+
+  /**
+   * Downloads the daemon's copy, and lists the edits that it lacks, so that the app can show refused edits and keep some. It waits
+   * while the daemon is unreachable, and rejects with a `SyncError` if the user may not read the document, or it is deleted.
+   */
+  async reviewUnsent(options: { signal?: AbortSignal | undefined } = {}): Promise<Review> {
+    const { signal } = checkOptions(options, ['signal'])
+    return review(this.#coordinator, this.name, AbortSignal.any([this.signal, ...(signal ? [signal] : [])]))
   }
 
   /** Erases deleted text from memory and from the local store. Edits of other devices still merge, however late they are. */

@@ -346,3 +346,22 @@ test('without Web Locks each tab connects, and without IndexedDB it works online
   await expectIn(tabs, () => [doc.get('items'), doc.status.state, [...errors]], [['a'], 'synced', ['storage-unavailable']])
   await expectIn(tabs, openSockets, 1)
 })
+
+test('all tabs know whether the user may write, also offline, and hear of a new token', async t => {
+  const { daemon, keys, sign } = await daemonWithKeys(t)
+  await daemon.stop('SIGTERM')
+  await daemon.start(['--keys', keys, '--origin', site.origin])
+  const { profile, server, setOffline } = await newDevice(t, daemon)
+  let rights = { read: ['notes'] }
+  const options = { server, user: 'ada', tokenUrl: await serveTokens(t, () => sign({ sub: 'ada', ...rights })) }
+  const canWrite = () => doc.status.canWrite
+  const tabs = await Promise.all([openTab(profile, options), openTab(profile, options)])
+  await expectIn(tabs, canWrite, false)
+  rights = { write: ['notes'] }
+  await tabs[1].evaluate(() => doc.retry())
+  await expectIn(tabs, canWrite, true)
+
+  await setOffline(true)
+  for (const tab of tabs) await tab.evaluate(() => doc.close())
+  assert.equal(await (await load(tabs[0], options)).evaluate(canWrite), true)
+})

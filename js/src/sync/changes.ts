@@ -14,7 +14,7 @@ import {
   type Note,
 } from '../storage/note.js'
 import { decodeRecord, epochOf } from '../storage/record.js'
-import { noSpans, type Replica } from '../storage/replica.js'
+import { noSpans, type Replica, type Spans } from '../storage/replica.js'
 import type { Copy } from './copy.js'
 import type { LocalData } from './local-data.js'
 import { addRecords } from './moves.js'
@@ -181,6 +181,21 @@ export async function discardChanges(data: LocalData, name: string): Promise<voi
   }
   data.states.noteDiscard(name)
   await data.states.save()
+}
+
+/** Replaces a copy with a daemon's copy on which `replay` has made some of the unsent edits again. If that throws, nothing changes. */
+export async function replayChanges(
+  data: LocalData,
+  name: string,
+  replay: (replica: Replica) => { delta: Uint8Array; received: Spans },
+): Promise<void> {
+  await checkRoom(data)
+  await change(data, name, (copy) => {
+    const { delta, received } = replay(copy.replica)
+    // The user has not reviewed what an earlier rebase has left out, so its report stays.
+    const { dropped } = copy.replica
+    return copy.replaceBy({ delta, received, note: { isDownloaded: true, ...(dropped && { dropped }) } })
+  })
 }
 
 /** Replaces a copy or its tombstone with an empty copy, which takes the document again. */

@@ -118,6 +118,12 @@ export class VaultDoc extends SyncedDoc {
     return this.#owner.discard(this.name)
   }
 
+  override reviewUnsent(): Promise<never> {
+    return Promise.reject(
+      invalidArgument('the daemon cannot read the documents of a vault, so their edits cannot be reviewed'),
+    )
+  }
+
   override async attach(
     file: Blob | Uint8Array,
     options: { type?: string | undefined } = {},
@@ -237,6 +243,7 @@ export class VaultDoc extends SyncedDoc {
       state: state === 'synced' && (isRefusal(problem) || !isCurrent()) ? 'syncing' : state,
       unsynced: own.unsynced + unsentIn(sealed.states.get(carrier.name)).attachments,
       upload,
+      canWrite: membership.writeRefusal === undefined && carrier.status.canWrite,
       error: own.error ?? membership.exclusion ?? carried ?? membership.refusal ?? problem,
     }
   }
