@@ -58,6 +58,11 @@ function contentStore<Content>(handle: Handle<Content>): Store<Content> {
   return { subscribe: (onChange) => snapshot.follow(onChange), get: () => snapshot.get() }
 }
 
+/** `canWrite` is not enumerable, so a comparison of the keys misses it. */
+function isSameStatus(a: Status, b: Status): boolean {
+  return isEqual(a, b) && a.canWrite === b.canWrite
+}
+
 function checkWorkspace(workspace: unknown): void {
   if (workspace !== undefined && !(workspace instanceof Workspace))
     throw wrongType('workspace', 'a workspace, such as that of useWorkspace', workspace)
@@ -211,7 +216,7 @@ export function useStatus<Row>(source: SyncedDoc | Workspace<Row> | undefined): 
   }
   const store = useMemo(
     () =>
-      source === undefined ? constant(NO_STATUS) : storeOf(() => source.status, source.onStatus.bind(source)),
+      source === undefined ? constant(NO_STATUS) : storeOf(() => source.status, source.onStatus.bind(source), isSameStatus),
     [source],
   )
   return useSyncExternalStore(store.subscribe, store.get, () => NO_STATUS)

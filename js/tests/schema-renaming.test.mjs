@@ -86,6 +86,15 @@ test('two releases type in one text under different names', () => {
   assert.deepEqual(newTab.as(New).toJSON(), { summary: 'Urgent: The roof leaks. Call Bo.' })
 })
 
+test('the overlaps of a form have the names of the app', () => {
+  const Block = s.union('type', { link: s.object({ url: s.storedAs('href', s.string()) }) })
+  const page = new Doc().as(s.declared(s.object({ blocks: s.storedAs('items', s.record(Block)) })))
+  const withUrl = url => ({ blocks: { items: { type: 'link', url } } })
+  page.reconcile(withUrl('theirs'))
+  const { overlaps } = page.reconcile(withUrl('mine'), { base: withUrl('base') })
+  assert.deepEqual(overlaps, [{ path: '/blocks/items/url', base: 'base', mine: 'mine', theirs: 'theirs' }])
+})
+
 test('two fields can trade their names', () => {
   const doc = new Doc()
   const pairs = doc.as(s.object({ pairs: s.list(s.object({ a: s.storedAs('b', s.number()), b: s.storedAs('a', s.string()) })) })).at('pairs')

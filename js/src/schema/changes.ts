@@ -2,11 +2,13 @@
 
 import { mergeReadings } from '../generated/bindings.js'
 import type { Rules, SchemaReader } from '../handles/deletion.js'
+import { segment } from '../handles/handle.js'
 import { pack } from '../packed.js'
 import { keysOf } from '../patch.js'
 import type { Value } from '../types.js'
 import { partsOf } from './parts.js'
 import { fieldsIn, type Field } from './records.js'
+import type { Parts } from './schema.js'
 import { rulesByParts, selectedIn } from './varying.js'
 
 /**
@@ -87,16 +89,19 @@ export function applyChanges(
   return { value, overlaps: overlaps.map((overlap) => asRead(overlap, field, [input, base, now])) }
 }
 
-/** Gives an overlap the values that the schema reads, such as dates in place of their strings. */
+/** Gives an overlap the app's names for fields, and the values that the schema reads, such as dates in place of their strings. */
 function asRead(overlap: Overlap, top: Field, versions: unknown[]): Overlap {
   let field: Field | undefined = top
   let values = versions
+  let path = ''
   for (const key of keysOf(overlap.path)) {
     // In a union, only a value tells which variant the key belongs to.
     const owner: Field | undefined = field
-    field = owner && values.map((value) => partsOf(owner, value)?.at(key)).find((part) => part !== undefined)
+    const parts: Parts | undefined = owner && values.map((value) => partsOf(owner, value)).find((each) => each?.at(key) !== undefined)
+    field = parts?.at(key)
+    path += segment(parts?.names?.get(key) ?? key)
     values = values.flatMap((value) => selectedIn(value, key))
   }
   const read = (value: unknown) => (value !== undefined && field?.accepts(value) ? field.read(value) : value)
-  return { path: overlap.path, base: read(overlap.base), mine: read(overlap.mine), theirs: read(overlap.theirs) }
+  return { path, base: read(overlap.base), mine: read(overlap.mine), theirs: read(overlap.theirs) }
 }

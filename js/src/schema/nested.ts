@@ -194,6 +194,7 @@ export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
       areAlike: false,
       keys: [...allStored.keys()],
       at: (key) => allStored.get(key)?.behaviour,
+      names: new Map(inOrder.map(({ storedKey, key }) => [storedKey, key])),
       fields: inOrder.map(({ behaviour }) => behaviour),
     }),
     fields: all,

@@ -13,14 +13,16 @@ export class DescribedParts implements Parts {
   readonly areAlike: boolean
   readonly keys: readonly string[]
   readonly at: Parts['at']
+  readonly names: Parts['names']
   readonly fields: readonly Field[]
   readonly variants: Variants | undefined
   #hasMovables: boolean | undefined
 
-  constructor({ areAlike, keys, at, fields, variants }: Description) {
+  constructor({ areAlike, keys, at, names, fields, variants }: Description) {
     this.areAlike = areAlike
     this.keys = keys
     this.at = at
+    this.names = names
     this.fields = fields
     this.variants = variants
   }

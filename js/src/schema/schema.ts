@@ -23,6 +23,8 @@ export interface Parts {
   /** The stored keys of the fields, or `*` if all are alike. */
   readonly keys: readonly string[]
   readonly at: (key: string) => Behaviour<unknown, unknown, unknown> | undefined
+  /** The app's name for each stored key, if these are the fields of an object. */
+  readonly names?: ReadonlyMap<string, string> | undefined
   /** The schemas directly below. */
   readonly fields: readonly Behaviour<unknown, unknown, unknown>[]
   /** A union has no keys of its own, but those of the variant that it holds. */
