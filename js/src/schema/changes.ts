@@ -89,7 +89,7 @@ export function applyChanges(
   return { value, overlaps: overlaps.map((overlap) => asRead(overlap, field, [input, base, now])) }
 }
 
-/** Gives an overlap the app's names for fields, and the values that the schema reads, such as dates in place of their strings. */
+/** Gives an overlap the names and values that the schema reads, such as dates in place of their strings. */
 function asRead(overlap: Overlap, top: Field, versions: unknown[]): Overlap {
   let field: Field | undefined = top
   let values = versions
@@ -97,9 +97,10 @@ function asRead(overlap: Overlap, top: Field, versions: unknown[]): Overlap {
   for (const key of keysOf(overlap.path)) {
     // In a union, only a value tells which variant the key belongs to.
     const owner: Field | undefined = field
-    const parts: Parts | undefined = owner && values.map((value) => partsOf(owner, value)).find((each) => each?.at(key) !== undefined)
-    field = parts?.at(key)
+    const candidates: (Parts | undefined)[] = owner ? [owner.parts, ...values.map((value) => partsOf(owner, value))] : []
+    const parts = candidates.find((parts) => parts?.at(key) !== undefined)
     path += segment(parts?.names?.get(key) ?? key)
+    field = parts?.at(key)
     values = values.flatMap((value) => selectedIn(value, key))
   }
   const read = (value: unknown) => (value !== undefined && field?.accepts(value) ? field.read(value) : value)

@@ -23,7 +23,7 @@ export interface Parts {
   /** The stored keys of the fields, or `*` if all are alike. */
   readonly keys: readonly string[]
   readonly at: (key: string) => Behaviour<unknown, unknown, unknown> | undefined
-  /** The app's name for each stored key, if these are the fields of an object. */
+  /** The names that the app has for the keys, if this is an object. */
   readonly names?: ReadonlyMap<string, string> | undefined
   /** The schemas directly below. */
   readonly fields: readonly Behaviour<unknown, unknown, unknown>[]
