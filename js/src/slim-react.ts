@@ -140,7 +140,9 @@ export function useValue(source: Handle<unknown> | TrashView<unknown> | undefine
  * another container starts a new draft.
  */
 export function useDraft<Content>(handle: DraftHandle<Content>): Draft<Content>
-export function useDraft<Content>(handle: DraftHandle<Content> | undefined): Draft<Content, Content | undefined>
+export function useDraft<Content>(
+  handle: DraftHandle<Content> | undefined,
+): Draft<Content, Content | undefined>
 export function useDraft(handle: DraftHandle<unknown> | undefined): unknown {
   const isTyped = handle instanceof KeyedHandle || handle instanceof TypedListHandle
   if (handle !== undefined && !isTyped)
@@ -216,7 +218,9 @@ export function useStatus<Row>(source: SyncedDoc | Workspace<Row> | undefined): 
   }
   const store = useMemo(
     () =>
-      source === undefined ? constant(NO_STATUS) : storeOf(() => source.status, source.onStatus.bind(source), isSameStatus),
+      source === undefined
+        ? constant(NO_STATUS)
+        : storeOf(() => source.status, source.onStatus.bind(source), isSameStatus),
     [source],
   )
   return useSyncExternalStore(store.subscribe, store.get, () => NO_STATUS)

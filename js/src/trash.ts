@@ -143,7 +143,7 @@ export class Trash extends TrashView<Value> {
   }
 
   private restoreToList(id: string, list: ListBase<unknown>, index: number): void {
-    if (list instanceof TypedListHandle) this.checkFit(id, list.element as Schema, list.declaration)
+    if (list instanceof TypedListHandle) this.checkFit(id, list.element, list.declaration)
     this.engine.raw.restoreToIndex(id, list.locator, index)
   }
 

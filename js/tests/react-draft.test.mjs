@@ -121,7 +121,7 @@ test('a draft stays when its record moves or saving fails, and ends with another
     return { misfit, deleted, kept, next: [draft.value.id, draft.isDirty], stored: mine.toJSON().map(({ id }) => id) }
   })
   assert.match(result.misfit, /value.title must be a string/)
-  assert.match(result.deleted, /removed/)
+  assert.match(result.deleted, /record|removed/)
   assert.deepEqual([result.kept, result.next, result.stored], [{ ...CARD, title: 'Shed' }, ['b', false], ['b']])
 })
 

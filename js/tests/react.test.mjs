@@ -1,5 +1,5 @@
 // The React hooks, on a server and under StrictMode in Chromium.
-/* global Notes, createElement, flushSync, hydrate, memo, openDoc, render, s, useLayoutEffect, opened, props */
+/* global Notes, flushSync, hydrate, memo, openDoc, render, s, useLayoutEffect, opened, props */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Doc } from '@sync-daemon/crdt'

@@ -22,7 +22,7 @@ export function shared<Made extends object>(
   let byType = known.get(owner)
   if (byType === undefined) known.set(owner, (byType = new WeakMap()))
   let byAddress = byType.get(type)
-  if (byAddress === undefined) byType.set(type, (byAddress = new Map()))
+  if (byAddress === undefined) byType.set(type, (byAddress = new Map<string, WeakRef<object>>()))
 
   const earlier = byAddress.get(address)?.deref()
   if (earlier !== undefined) return earlier as Made

@@ -96,7 +96,8 @@ export class DraftStore<Content> implements Store<Draft<Content>> {
   }
 
   #edit(origin: Origin<Content>, value: Content): void {
-    if (typeof value !== 'object' || value === null) throw wrongType('the draft', 'an object or an array', value)
+    if (typeof value !== 'object' || value === null)
+      throw wrongType('the draft', 'an object or an array', value)
     // A user who has taken back every change has nothing to keep, so the form follows the document again.
     this.#state = isEqual(value, origin.base) ? undefined : this.#stateOf(origin, value, true)
     this.#listeners.emit(undefined)

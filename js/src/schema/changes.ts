@@ -79,7 +79,7 @@ export function applyChanges(
   if (base === undefined && !field.accepts(stored)) return { value: input, overlaps: [] }
   const now = readingOf(field, stored)
   const nothing = new Uint8Array()
-  const packedBase = base === undefined ? ([nothing, nothing] as const) : packReading(field, base, isDeclared)
+  const packedBase: [Uint8Array, Uint8Array] = base === undefined ? [nothing, nothing] : packReading(field, base, isDeclared)
   const { value, overlaps } = mergeReadings(
     pack((stored ?? null) as Value),
     ...packReading(field, now, isDeclared),

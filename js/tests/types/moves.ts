@@ -37,8 +37,7 @@ doc.moveHere('any', doc.counter('votes'))
 // @ts-expect-error A counter cannot move.
 s.movable(s.counter())
 
-const [deleted] = doc.trash.of(Board, Card).list()
-if (deleted !== undefined) {
+for (const deleted of doc.trash.of(Board, Card).list()) {
   const notes: string = deleted.value.notes
   doc.trash.restore(deleted.id, board.at('archive'), notes)
   doc.trash.restore(deleted.id, board, 'pinned')
