@@ -58,6 +58,11 @@ function contentStore<Content>(handle: Handle<Content>): Store<Content> {
   return { subscribe: (onChange) => snapshot.follow(onChange), get: () => snapshot.get() }
 }
 
+/** `canWrite` is not enumerable, so a comparison of the keys misses it. */
+function isSameStatus(a: Status, b: Status): boolean {
+  return isEqual(a, b) && a.canWrite === b.canWrite
+}
+
 function checkWorkspace(workspace: unknown): void {
   if (workspace !== undefined && !(workspace instanceof Workspace))
     throw wrongType('workspace', 'a workspace, such as that of useWorkspace', workspace)
@@ -135,7 +140,9 @@ export function useValue(source: Handle<unknown> | TrashView<unknown> | undefine
  * another container starts a new draft.
  */
 export function useDraft<Content>(handle: DraftHandle<Content>): Draft<Content>
-export function useDraft<Content>(handle: DraftHandle<Content> | undefined): Draft<Content, Content | undefined>
+export function useDraft<Content>(
+  handle: DraftHandle<Content> | undefined,
+): Draft<Content, Content | undefined>
 export function useDraft(handle: DraftHandle<unknown> | undefined): unknown {
   const isTyped = handle instanceof KeyedHandle || handle instanceof TypedListHandle
   if (handle !== undefined && !isTyped)
@@ -211,7 +218,9 @@ export function useStatus<Row>(source: SyncedDoc | Workspace<Row> | undefined): 
   }
   const store = useMemo(
     () =>
-      source === undefined ? constant(NO_STATUS) : storeOf(() => source.status, source.onStatus.bind(source)),
+      source === undefined
+        ? constant(NO_STATUS)
+        : storeOf(() => source.status, source.onStatus.bind(source), isSameStatus),
     [source],
   )
   return useSyncExternalStore(store.subscribe, store.get, () => NO_STATUS)
