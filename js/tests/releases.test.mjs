@@ -14,8 +14,7 @@ const FIRST_SEED = Number(process.env.FIRST_SEED ?? 0)
 
 const CHOICES = ['low', 'high', 'critical']
 const word = n => `w${String(n).padStart(4, '0')}.`
-const isStrings = value => Array.isArray(value) && value.every(member => typeof member === 'string')
-const appended = (old, value) => (isStrings(old) ? [...old, ...value] : value)
+const appended = (old, value) => (Array.isArray(old) ? [...old.filter(member => typeof member === 'string'), ...value] : value)
 const variants = known => Object.fromEntries(CHOICES.slice(0, known).map(name => [name, s.object({ [name]: s.string() })]))
 
 /** Each type has a schema, the `n`th value, and what an edit with that value makes of the old one. `known` grows with releases. */
@@ -176,6 +175,7 @@ class Run {
   saveForm(release, colleague) {
     const base = release.board.toJSON()
     const mine = this.draw(release, base)
+    const dragged = mine.moved && mine.field && structuredClone(find(this.oracle, mine.moved))
     const theirs = this.edit(colleague)
     const hasSameField = mine.field !== undefined && mine.owner === theirs.owner && mine.field.key === theirs.field?.key
     // The oracle has no rule for two edits of one field as two types or as variants.
@@ -185,11 +185,15 @@ class Run {
     this.log.push({ release: this.releases.indexOf(release), way: 'form', ...mine, field: mine.field?.name })
 
     const now = release.board.toJSON()
+    // A record that is dragged out of a deleted one survives.
+    const isRemoval = theirs.field === undefined && theirs.moved !== mine.moved
+    const survives = dragged && isRemoval && find(now, mine.moved) === undefined
     const isPossible = find(now, mine.owner) !== undefined && find(now, mine.moved) !== undefined
     const [undo, before] = [new UndoManager(this.doc, { captureTimeout: 0 }), normal(this.doc.toJSON())]
     const { overlaps } = release.board.reconcile(apply(structuredClone(base), mine), { base })
     if (isPossible) apply(this.oracle, mine, true)
-    if (!isPossible && mine.field !== undefined) assert.notDeepEqual(overlaps, [], 'a lost edit is not reported')
+    else if (survives) apply(this.oracle, { owner: mine.owner, field: mine.field, value: dragged }, true)
+    else if (mine.field !== undefined) assert.notDeepEqual(overlaps, [], 'a lost edit is not reported')
     if (hasSameField && ['string', 'text', 'counter'].includes(mine.field.leaf)) assert.equal(overlaps.length, 1)
     if (isPossible && mine.field?.leaf && theirs.field?.leaf && !hasSameField) assert.deepEqual(overlaps, [])
     if (undo.undo()) {

@@ -67,7 +67,8 @@ impl Action {
                     (Type::Counter, Json::Number(n)) => {
                         *n = (n.as_i64().unwrap() + new.as_i64().unwrap()).into()
                     }
-                    (Type::Tags, Json::Array(tags)) if tags.iter().all(Json::is_string) => {
+                    (Type::Tags, Json::Array(tags)) => {
+                        tags.retain(Json::is_string);
                         tags.push(new[0].clone())
                     }
                     (_, field) => *field = new.clone(),
@@ -218,13 +219,21 @@ impl Run {
     fn save_form(&mut self, release: usize, colleague: usize) {
         let base = self.read(release);
         let mine = self.draw(release, &base);
+        let mut earlier = self.oracle.clone();
         let theirs = self.edit(colleague);
         let mut now = self.read(release);
+        let mut survivor = None;
         let has_same_field = match (&mine, &theirs) {
             (Action::Edit(a, ty, _), Action::Edit(b, other, _)) if a == b && ty != other => return,
             (Action::Edit(a, _, new), Action::Edit(b, _, other)) => a == b && new != other,
             // A form cannot tell that the colleague's drag came first, and so leaves such a record where it was.
             (Action::Remove(id), Action::Drag(_, Place(owner, _))) if id == owner => return,
+            // A record that is dragged out of a deleted one survives.
+            (Action::Drag(id, _), Action::Remove(owner)) if id != owner && find(&mut now, id).is_none() => {
+                survivor = find(&mut earlier, id).cloned();
+                false
+            }
+            (Action::Drag(id, _), Action::Edit(..)) if find(&mut now, id).is_none() => return,
             _ => false,
         };
         self.log.push(format!("release {release} saves a form: {mine:?}"));
@@ -240,8 +249,10 @@ impl Run {
         let is_possible = mine.ids().iter().all(|id| find(&mut now, id).is_some());
         if is_possible {
             mine.apply(&mut self.oracle);
+        } else if let (Action::Drag(_, place), Some(record)) = (&mine, &survivor) {
+            Action::Add(place.clone(), record.clone()).apply(&mut self.oracle);
         }
-        let is_lost = !is_possible && !matches!(mine, Action::Remove(_));
+        let is_lost = !is_possible && survivor.is_none() && !matches!(mine, Action::Remove(_));
         self.expect(!overlaps.is_empty() || !is_lost && !has_same_field, "an overlap is not reported");
         let are_apart =
             matches!((&mine, &theirs), (Action::Edit(a, ..), Action::Edit(b, ..)) if a != b && is_possible);

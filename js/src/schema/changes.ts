@@ -12,7 +12,7 @@ import type { Parts } from './schema.js'
 import { rulesByParts, selectedIn } from './varying.js'
 
 /**
- * A part that both a form and somebody else have changed since the form was opened. Texts and counters have both changes.
+ * A part that both a form and somebody else have changed since the form was opened. Texts, counters and sets have both changes.
  * Otherwise a deletion or another variant wins over edits inside the old value, and in all other cases the form wins.
  */
 export interface Overlap {

@@ -23,13 +23,13 @@ use crdt_core::internal::sorted::SortedSet;
 use self::records::{Arrivals, Records};
 use crate::matching::ids::changed_id;
 use crate::value::Value;
-use crate::value::convert::node::{Absent, Entries, MapKind, Node, ScalarKind};
+use crate::value::convert::node::{Absent, Entries, ListKind, MapKind, Node, ScalarKind};
 use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::pointer::point;
 
 /// A part that both a form and somebody else have changed since the form was opened.
 ///
-/// Texts and counters have both changes. Otherwise a deletion or another variant wins over edits inside the old value,
+/// Texts, counters and sets have both changes. Otherwise a deletion or another variant wins over edits inside the old value,
 /// and in all other cases the form wins.
 #[derive(Clone, PartialEq, Debug)]
 #[non_exhaustive]
@@ -192,14 +192,20 @@ impl Merge<'_> {
         if mine.equals(theirs) && versions.base.map_or(!is_counter, |base| base.equals(mine)) {
             return Some(mine.clone());
         }
+        let is_overlap =
+            !versions.is_unchanged(mine) && !versions.is_unchanged(theirs) && !mine.equals(theirs);
         if let Some(winner) = winner(versions.base, mine, theirs) {
-            if !versions.is_unchanged(mine) && !versions.is_unchanged(theirs) && !mine.equals(theirs) {
+            if is_overlap {
                 self.report(versions);
             }
             return self.added(winner, if winner == Side::Mine { mine } else { theirs }, None);
         }
         Some(match (mine, theirs) {
             (Node::List(mine, kind), Node::List(theirs, _)) => {
+                // To a user, a set is one field, whereas the elements of a list are things of their own.
+                if matches!(kind, ListKind::Set | ListKind::Unordered(None)) && is_overlap {
+                    self.report(versions);
+                }
                 let base = if let Some(Node::List(base, _)) = versions.base { &base[..] } else { &[] };
                 Node::List(self.list(base, mine, theirs, kind), kind.clone())
             }
@@ -275,9 +281,13 @@ fn winner(base: Option<&Node>, mine: &Node, theirs: &Node) -> Option<Side> {
     }
 }
 
-/// Whether a value is no edit of an older one, but another type, variant or record.
+/// Whether a value is no edit of an older one, but another plain value, type, variant or record.
 fn replaces(old: &Node, new: &Node) -> bool {
-    let is_other_whole = || new.is_indivisible() && !old.equals(new) && new.replaces(&old.to_value());
+    let is_other_whole = || match new {
+        Node::Scalar(_, ScalarKind::Text | ScalarKind::Counter | ScalarKind::Reset) => false,
+        Node::Scalar(..) => !old.equals(new),
+        _ => new.is_indivisible() && !old.equals(new) && new.replaces(&old.to_value()),
+    };
     discriminant(old) != discriminant(new) || changed_id(old, new).is_some() || is_other_whole()
 }
 

@@ -1,4 +1,4 @@
-//! Merges a plain value, a counter or a text that both a form and others have changed.
+//! Merges a counter or a text that both a form and others have changed.
 
 use std::ops::Range;
 

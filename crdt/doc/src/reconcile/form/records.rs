@@ -88,9 +88,15 @@ impl<'a> Records<'a> {
         let has_random_id = like.as_map()?.get(id_of(record)?.0)?.as_str().is_some_and(is_random);
         let version = |side: &Index<'a>| {
             let found = side.find(&id, &like).ok()?;
-            // If a room was deleted, an answer with the same id in another room is no move.
             let has_owner = original.owner.as_ref().is_none_or(|owner| side.0.contains_key(owner));
-            (found.is_none() || has_owner || has_random_id).then(|| found.map(|member| member.node))
+            match found {
+                // If a room was deleted, an answer with the same id in another room is no move.
+                Some(_) if !has_owner && !has_random_id => None,
+                Some(member) => Some(Some(member.node)),
+                // Deleting a column does not undo the other side's drag out of it.
+                None if !has_owner => Some(Some(original.node)),
+                None => Some(None),
+            }
         };
         Some(Versions { base: Some(original.node), mine: version(mine)?, theirs: version(theirs)? })
     }

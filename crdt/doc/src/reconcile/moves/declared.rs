@@ -258,9 +258,10 @@ impl<'a> Write<'a> {
             // The records inside one that has been set aside are gone from the value.
             let Some(record) = new.below_mut(&keys) else { continue };
             let value = record.to_value();
+            let reads_as_new = |stored: &Value| self.reads_as(&whole, &keys, stored);
             // The answers of a new room are not those of a deleted one.
             if let Some((field, id)) = self.records.id(&value)
-                && let Some(home) = trash.take(state, (field, id), record, !is_part)
+                && let Some(home) = trash.take(state, (field, id), record, !is_part, &reads_as_new)
                 // A record whose cut has lost against a drag is shown, and is no rival of itself.
                 && !shown.exceed(usize::from(is_written) + usize::from(state.shows(&home)), id, record)
                 && !written.exceed(1, id, record)
@@ -281,6 +282,16 @@ impl<'a> Write<'a> {
             self.created.push(NewRecord { keys, is_part });
         }
         self.keep_unread(state, new);
+    }
+
+    /// Whether the app would read the `whole` value that it is writing, if that had the `stored` record at some keys.
+    fn reads_as(&self, whole: &Value, keys: &[String], stored: &Value) -> bool {
+        let Some(reader) = self.reader else { return false };
+        let mut with_stored = Node::of_value(whole);
+        if let Some(record) = with_stored.below_mut(keys) {
+            *record = Node::of_value(stored);
+        }
+        reader(&with_stored.to_value()).is_some_and(|read| Some(read) == reader(whole))
     }
 
     /// Gives the returning records what the app cannot read in their originals. `new` has their stubs.
@@ -384,7 +395,8 @@ impl<'a> Write<'a> {
             returned.push(self.keys_to(&inner));
         }
 
-        replace_earlier_copies(map, &self.records, self.start, &|| self.reader?(replaced?))?;
+        let place = map.container_at(&self.place);
+        replace_earlier_copies(map, &self.records, self.start, (place, &|| self.reader?(replaced?)))?;
         for home in homes {
             map.0.new_records().add(home);
         }

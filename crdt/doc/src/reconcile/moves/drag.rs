@@ -23,12 +23,12 @@ use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
 
 /// Puts each record that a write has deleted in place of the copy that an earlier write has made of it. `start` is the
-/// last event before the write, and `read_old` gives what the app reads from the value that it has replaced.
+/// last event before the write, and `read_old` gives what the app reads from the value that it has replaced at `place`.
 pub(super) fn replace_earlier_copies(
     map: &mut MapMut<'_>,
     records: &Records,
     start: Dot,
-    read_old: &dyn Fn() -> Option<Value>,
+    (place, read_old): (Option<Path>, &dyn Fn() -> Option<Value>),
 ) -> Result<(), ValueError> {
     let state = map.0.state();
     let events = Span { replica: start.replica, after: start.seq, to: state.next_event(0).seq };
@@ -37,26 +37,40 @@ pub(super) fn replace_earlier_copies(
         return Ok(());
     }
     let copies = map.0.new_records().all();
+    let state = map.0.state();
     let reading = LazyCell::new(read_old);
     let read = LazyCell::new(|| reading.as_ref().map(|reading| Namesakes::of(reading, records)));
+    let nodes = state.nodes();
+    let written = place.and_then(|place| nodes.number_at(&place));
+    let has_old_copy = |copy: &Path| {
+        nodes
+            .number_at(copy)
+            .is_some_and(|copy| nodes.shown_upwards(copy).any(|above| Some(above) == written))
+    };
     let mut drags = Vec::new();
     for (age, copy) in copies.iter().enumerate() {
-        let state = map.0.state();
         let Some(value) = state.value_of(&copy.home).filter(|_| state.shows(&copy.home)) else { continue };
         let mut new = Node::of_value(&value);
         let Some(id) = records.id(&value) else { continue };
+        // If the old value has held the copy too, the other reading with its id is that of the original.
+        let is_copy = |read: &&Value| is_copy_of(&Node::of_value(read), &value);
+        let read_original = || {
+            let mut readings = read.as_ref()?.holders(id.1, &Node::of_value(&value));
+            if has_old_copy(&copy.home) {
+                readings.remove(readings.iter().position(is_copy)?);
+            }
+            readings.pop()
+        };
+        let reads_as_copy = |_: &Value| read_original().is_some_and(|read| is_copy(&read));
         // The answers of a deleted room go to the trash with it.
-        let Some(original) = trash.take(state, id, &new, false) else { continue };
+        let Some(original) = trash.take(state, id, &new, false, &reads_as_copy) else { continue };
         // Deleting the later of two records only takes a duplicate away.
         let is_later = copies[..=age].iter().any(|later| original.keys().starts_with(later.home.keys()));
         if is_later || !is_untouched(state, copy, &original) {
             continue;
         }
         let Some(stored) = state.value_of(&original) else { continue };
-        let readings = read.as_ref().map(|read| read.holders(id.1, &new)).unwrap_or_default();
-        // The old value may have held the copy too. If both read alike, it does not matter which is the original.
-        let of_original = readings.iter().find(|read| !is_copy_of(&Node::of_value(read), &value));
-        if let Some(read) = of_original.or(readings.first()) {
+        if let Some(read) = read_original() {
             keep_unread(&mut new, read, &stored, &Shape::new());
         }
         let mut written = Vec::new();

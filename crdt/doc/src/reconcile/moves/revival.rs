@@ -44,12 +44,14 @@ impl TrashIndex {
     }
 
     /// Takes the home of the deleted record that has this id and the type of `new`, if it is certain which one that is.
+    /// A record of another release may have few of its fields, so `reads_as_new` says whether the app reads one as `new`.
     pub(super) fn take(
         &mut self,
         state: &State,
         (field, id): (&str, &Value),
         new: &Node,
         may_be_part: bool,
+        reads_as_new: &dyn Fn(&Value) -> bool,
     ) -> Option<Path> {
         let nodes = state.nodes();
         let by_id = self.by_field.entry(field.to_owned()).or_insert_with(|| {
@@ -62,7 +64,8 @@ impl TrashIndex {
         });
         let homes = by_id.get_mut(&id.to_string())?;
         let is_deleted = |home: &Path| state.is_kept(home) && !deletions(state, home).is_empty();
-        let fits = |home: &Path| state.value_of(home).is_some_and(|old| is_alike(&old, new));
+        let fits =
+            |home: &Path| state.value_of(home).is_some_and(|old| is_alike(&old, new) || reads_as_new(&old));
         let candidates =
             Vec::from_iter(homes.iter().filter(|record| is_deleted(&record.home) && fits(&record.home)));
         let time = |record: &Deleted| deletions(state, &record.home).first().map(|(event, at)| (*at, *event));
