@@ -36,13 +36,13 @@ struct Bound {
 }
 
 impl<T: Content> Binding<T> {
-    pub(crate) fn new(documents: &Documents, name: &DocId, options: OpenOptions<T>) -> Self {
+    pub(crate) async fn new(documents: &Documents, name: &DocId, options: OpenOptions<T>) -> Self {
         Binding {
             documents: documents.by_id(),
             name: name.clone(),
             options: Arc::new(options),
             view: Arc::new(View::new()),
-            status: watch::Sender::new(DocStatus::default()),
+            status: watch::Sender::new(documents.first_status(name).await),
             bound: tokio::sync::Mutex::new(None),
             initial_conflict: Arc::default(),
         }

@@ -40,7 +40,7 @@ impl<T: Content> Handle<T> {
         options.check()?;
         let documents = engine.documents_by_name();
         documents.subscribe(Interest::one(name.clone())).await?;
-        let binding = Arc::new(Binding::new(documents, name, options));
+        let binding = Arc::new(Binding::new(documents, name, options).await);
         binding.refresh().await?;
         let follower = tokio::spawn(Arc::clone(&binding).keep_following());
         Ok(Handle(Arc::new(Shared { engine, binding, follower: follower.abort_handle() })))

@@ -11,6 +11,7 @@ pub mod listing;
 pub mod loading;
 mod names;
 mod reuse;
+mod rights;
 pub mod typed;
 mod wait;
 

@@ -25,6 +25,7 @@ mod feed;
 mod forgetting;
 mod freeing;
 mod handle;
+mod handle_rights;
 mod history;
 mod http;
 mod http_client;

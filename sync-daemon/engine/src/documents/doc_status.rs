@@ -9,7 +9,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
-use super::Documents;
+use super::{Documents, rights};
 use crate::event::Event;
 use crate::lane::driver::Driver;
 
@@ -25,6 +25,7 @@ pub struct DocStatus {
     is_caught_up: bool,
     is_deleted: bool,
     refusal: Option<String>,
+    can_write: Option<bool>,
     /// Whether the name is passing to another document. The deletion or refusal of this one is then no failure.
     is_moving: bool,
     failures: Failures,
@@ -59,6 +60,12 @@ impl DocStatus {
         self.refusal.as_deref().filter(|_| !self.is_moving).or(turned_away)
     }
 
+    /// Whether the app may write the document, as its daemons have last said. It is `None` until they have. A data
+    /// directory keeps the answer for an offline start. An edit is made all the same, and stays unsent.
+    pub fn can_write(&self) -> Option<bool> {
+        self.can_write
+    }
+
     /// The reason why edits are not reaching the data directory, such as a full disk.
     pub fn store_failure(&self) -> Option<&str> {
         self.failures.store.as_deref().filter(|_| !self.is_stored)
@@ -74,7 +81,7 @@ impl DocStatus {
         self.generation
     }
 
-    fn of(driver: &Driver, doc: &DocId, has_store: bool, is_moving: bool, failures: Failures) -> Self {
+    fn of(driver: &Driver, doc: &DocId, has_store: bool, is_moving: bool, last: &DocStatus) -> Self {
         let node = &driver.node;
         let version = node.version(doc).cloned().unwrap_or_default();
         // An app that may only read has initial content too.
@@ -96,35 +103,52 @@ impl DocStatus {
             is_caught_up: node.links().any(|(link, ..)| node.is_synced(link, doc)),
             is_deleted: node.kind(doc) == Some(Kind::DELETED),
             refusal,
+            can_write: driver.can_write(doc).or(last.can_write),
             is_moving: is_moving || node.is_name_reused(doc),
-            failures,
+            failures: last.failures.clone(),
         }
     }
 }
 
 #[doc(hidden)]
 impl Documents {
+    /// The status of a document before the first one is published, with what an earlier run has learned.
+    pub async fn first_status(&self, name: &DocId) -> DocStatus {
+        DocStatus { can_write: rights::load(self.store(), name).await, ..DocStatus::default() }
+    }
+
     /// Publishes the status of the document with this id, and returns whether that has passed its name on.
     pub async fn publish_status(
         &self,
         doc: &DocId,
         to: &watch::Sender<DocStatus>,
     ) -> Result<bool, PeerError> {
-        let (id, to, has_store) = (doc.clone(), to.clone(), self.store().exists());
+        let (id, to, store) = (doc.clone(), to.clone(), self.store().clone());
         // The lane publishes, so that an older status cannot overtake a newer one.
         let publish = move |driver: &mut Driver, _| {
             let is_moving = driver.is_misplaced(&id);
+            let mut is_right_new = false;
             to.send_if_modified(|published| {
-                let status = DocStatus::of(driver, &id, has_store, is_moving, published.failures.clone());
+                let status = DocStatus::of(driver, &id, store.exists(), is_moving, published);
                 let is_news = status.generation >= published.generation && status != *published;
+                is_right_new = is_news && status.can_write != published.can_write;
+                // It is queued before the app can see it, so that a shutdown which follows saves it.
+                if is_right_new {
+                    rights::queue(&store, &id, status.can_write);
+                }
                 if is_news {
                     *published = status;
                 }
                 is_news
             });
-            driver.node.is_name_reused(&id)
+            (driver.node.is_name_reused(&id), is_right_new)
         };
-        self.with(doc, publish).await
+        let (is_reused, is_right_new) = self.with(doc, publish).await?;
+        if is_right_new {
+            // A reader may never cause another commit. A store that fails reports that by itself.
+            let _ = self.store().side_write(Vec::new()).await;
+        }
+        Ok(is_reused)
     }
 
     /// Publishes why daemons refuse the connection and why the store fails, until the app stops.
@@ -166,13 +190,7 @@ impl Documents {
                 let (id, published) = (doc.clone(), to.subscribe());
                 let is_outdated = move |driver: &Driver| {
                     let published = published.borrow();
-                    let status = DocStatus::of(
-                        driver,
-                        &id,
-                        has_store,
-                        published.is_moving,
-                        published.failures.clone(),
-                    );
+                    let status = DocStatus::of(driver, &id, has_store, published.is_moving, &published);
                     status != *published || driver.node.is_name_reused(&id)
                 };
                 self.when(doc, is_outdated).await?;

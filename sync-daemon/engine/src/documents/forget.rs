@@ -4,7 +4,7 @@ use crdt::sync::{DocId, ForgetError, Interest, Role};
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::reserved;
 
-use crate::documents::Documents;
+use crate::documents::{Documents, rights};
 use crate::lane::driver::Driver;
 
 impl Documents {
@@ -37,7 +37,9 @@ impl Documents {
         if let Some(prefix) = reserved::prefix_of(doc).filter(|_| self.config().role == Role::Client) {
             names.extend(self.list_parts(&prefix).await?.into_keys());
         }
-        self.forget_all(names).await
+        self.forget_all(names).await?;
+        rights::queue(self.store(), doc, None);
+        Ok(())
     }
 
     /// Forgets documents, unless one of them cannot be forgotten.

@@ -29,6 +29,8 @@ pub enum Space {
     Members = 11,
     /// The table of members, in a shared store.
     MemberTable = 12,
+    /// Whether an app may write the documents that it has opened.
+    Rights = 13,
 }
 
 impl Space {

@@ -101,13 +101,28 @@ impl Membership {
     /// configured daemons are linked.
     pub(super) fn is_stranded(&self, node: &Node, doc: &DocId, written: bool) -> bool {
         let carried = carried(node, written);
-        let expected = if self.fails_over { 1 } else { self.configured_peers.max(1) };
-        let all = node.config().role == Role::Client && carried.len() >= expected;
+        let all = node.config().role == Role::Client && carried.len() >= self.expected_links();
         let is_refused = || {
             !carried.iter().any(|interest| interest.includes(doc))
                 && !daemon_links(node).any(|link| is_undecided(node, link, doc))
         };
         all && (is_refused() || is_incompatible(node, doc) || has_deletion_conflict(node, doc))
+    }
+
+    /// Whether any daemon lets an app write a document, if that is known.
+    pub(super) fn can_write(&self, node: &Node, doc: &DocId) -> Option<bool> {
+        let answers = Vec::from_iter(daemon_links(node).map(|link| node.peer_lets_write(link, doc)));
+        if answers.contains(&Some(true)) {
+            return Some(true);
+        }
+        // A daemon that is away, or has yet to decide, may allow more than the others.
+        let have_all_answered = answers.len() >= self.expected_links() && !answers.contains(&None);
+        have_all_answered.then_some(false)
+    }
+
+    /// How many links an app has while all its daemons are reachable.
+    fn expected_links(&self) -> usize {
+        if self.fails_over { 1 } else { self.configured_peers.max(1) }
     }
 
     /// The error for a stranded document, which says what the daemons carry instead.

@@ -78,6 +78,11 @@ impl Driver {
         self.membership.is_stranded(&self.node, doc, written)
     }
 
+    /// Whether the linked daemons let an app write a document, if they have said so.
+    pub(crate) fn can_write(&self, doc: &DocId) -> Option<bool> {
+        self.membership.can_write(&self.node, doc)
+    }
+
     /// The error for a stranded document.
     pub(crate) fn stranded(&self, doc: &DocId, written: bool) -> Option<PeerError> {
         self.membership.stranded(&self.node, doc, written)
