@@ -2,6 +2,7 @@
 
 import { checkBoolean, checkOptions } from './check.js'
 import type { Engine } from './engine.js'
+import { isEqual } from './equal.js'
 import { MapHandle } from './handles/nested.js'
 import type { Unsubscribe } from './types.js'
 import { UndoManager } from './undo.js'
@@ -37,6 +38,22 @@ export function initializeWith(engine: Engine, options: InitializeOptions, write
   // Even if nothing was missing, the content of an earlier call without the option may still wait for an edit.
   if (create) editInvisibly(engine)
   return hasWritten
+}
+
+/** Packed initial content, and the rules of its shape. */
+type InitialContent = readonly [value: Uint8Array, rules: Uint8Array]
+
+const initialContents = new WeakMap<Engine, readonly InitialContent[]>()
+
+export function rememberInitialContent(engine: Engine, content: InitialContent): void {
+  const known = initialContents.get(engine) ?? []
+  if (!known.some((other) => isEqual(other, content))) initialContents.set(engine, [...known, content])
+}
+
+/** Gives a document without listeners the initial content that the app has given to another. */
+export function initializeLike(engine: Engine, model: Engine): void {
+  for (const [value, rules] of initialContents.get(model) ?? []) engine.raw.initialize(value, rules)
+  engine.updated('remote')
 }
 
 /** The listeners of each document, by the address that has got initial content. */

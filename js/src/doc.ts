@@ -7,7 +7,12 @@ import {
   packShape,
   wrongType,
 } from './check.js'
-import { initializeWith, withdrawAfterSync, type InitializeOptions } from './creation.js'
+import {
+  initializeWith,
+  rememberInitialContent,
+  withdrawAfterSync,
+  type InitializeOptions,
+} from './creation.js'
 import { Engine } from './engine.js'
 import { Nested, RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
@@ -106,6 +111,7 @@ export class Doc extends MapHandle {
     }
     const hasWritten = initializeWith(this.engine, options, write)
     withdrawAfterSync(this.engine, '', write)
+    rememberInitialContent(this.engine, [value, rules])
     return hasWritten
   }
 

@@ -17,7 +17,7 @@ import { checkMovable, type Movable } from './handles/moves.js'
 import { checkName } from './generated/bindings.js'
 import { init } from './init.js'
 import { Listeners } from './listeners.js'
-import { review, type Review } from './review.js'
+import { review, type Review, type ReviewOptions } from './review.js'
 import { explain, isTolerable } from './storage/partition.js'
 import { decodeRecord } from './storage/record.js'
 import { collectGarbage, discardChanges, reuseName } from './sync/changes.js'
@@ -179,9 +179,8 @@ export class SyncedDoc extends Doc {
    * Downloads the daemon's copy, and lists the edits that it lacks, so that the app can show refused edits and keep some. It waits
    * while the daemon is unreachable, and rejects with a `SyncError` if the user may not read the document, or it is deleted.
    */
-  async reviewUnsent(options: { signal?: AbortSignal | undefined } = {}): Promise<Review> {
-    const { signal } = checkOptions(options, ['signal'])
-    return review(this.#coordinator, this.name, AbortSignal.any([this.signal, ...(signal ? [signal] : [])]))
+  reviewUnsent(options: ReviewOptions = {}): Promise<Review> {
+    return review(this.#coordinator, this.name, options)
   }
 
   /** Erases deleted text from memory and from the local store. Edits of other devices still merge, however late they are. */

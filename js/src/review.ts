@@ -1,6 +1,7 @@
 // Compares a document with the daemon's copy, so that an app can show the edits that are refused, and keep some.
 
-import { invalidArgument, wrongType } from './check.js'
+import { checkOptions, invalidArgument, wrongType } from './check.js'
+import { initializeLike } from './creation.js'
 import { Doc } from './doc.js'
 import { isEqual } from './equal.js'
 import { rebase, unsentEdits } from './generated/bindings.js'
@@ -34,49 +35,58 @@ export interface UnsentEdit {
   readonly canKeep: boolean
 }
 
+export interface ReviewOptions {
+  /** It ends the wait for the daemon. */
+  signal?: AbortSignal | undefined
+}
+
 /** The difference between a document on this device and on the daemon. `reviewUnsent` makes one. */
 export interface Review {
-  /** A copy of the document as the daemon has it. It is neither stored nor synced. */
+  /** A copy of the document as the daemon has it, with the app's initial content. It is neither stored nor synced. */
   readonly accepted: Doc
   readonly edits: readonly UnsentEdit[]
   /**
    * Returns the document to the daemon's copy, and makes only these of its `edits` again. It changes nothing and rejects
    * with `outdated` if the unsent edits have changed since the review, or are no longer refused.
    */
-  keep(edits: readonly UnsentEdit[]): Promise<void>
+  keep(edits: readonly UnsentEdit[], options?: ReviewOptions): Promise<void>
 }
 
 /** The daemon's copy of a document, and which of the documents with its name that is. */
 interface Download {
   readonly doc: Doc
   readonly snapshot: Uint8Array
+  /** The events of the snapshot that came from the daemon. The others are initial content. */
+  readonly received: Spans
   readonly generation: number
 }
 
-export async function review(own: Coordinator, name: string, signal: AbortSignal): Promise<Review> {
-  const found = await download(own, name, signal)
+export async function review(own: Coordinator, name: string, options: ReviewOptions): Promise<Review> {
+  const found = await download(own, name, options)
   const edits = compare(own.replica, found)
 
-  async function keep(chosen: readonly UnsentEdit[]): Promise<void> {
+  async function keep(chosen: readonly UnsentEdit[], keepOptions: ReviewOptions = {}): Promise<void> {
     const indexes = indexesOf(chosen, edits)
     // The daemon may have accepted edits since the review, and replaying those would make them twice.
-    const latest = await download(own, name, signal)
+    const latest = await download(own, name, keepOptions)
     const { data } = own.hub
     await replayChanges(data, name, (replica) => {
       if (!isEqual(compare(replica, latest), edits)) throw new SyncError(OUTDATED)
       // So would replaying edits that are on their way.
       if (!isRefusal(data.states.get(name).refusal?.error)) throw new SyncError(NOT_REFUSED)
-      return rebase(replica.engine.raw, latest.snapshot, newReplicaId(), indexes) as {
+      const { delta } = rebase(replica.engine.raw, latest.snapshot, newReplicaId(), indexes) as {
         delta: Uint8Array
-        received: Spans
       }
+      return { delta, received: latest.received }
     })
   }
   return Object.freeze({ accepted: found.doc, edits, keep })
 }
 
 /** Syncs the document into a store of its own, as a new device would. It thus needs no other route or right than syncing. */
-async function download(own: Coordinator, name: string, signal: AbortSignal): Promise<Download> {
+async function download(own: Coordinator, name: string, options: ReviewOptions): Promise<Download> {
+  const { signal: given } = checkOptions(options, ['signal'])
+  const signal = AbortSignal.any([own.signal, ...(given ? [given] : [])])
   signal.throwIfAborted()
   const target = own.scope?.target
   if (target === undefined) throw new SyncError(NO_SERVER)
@@ -93,7 +103,11 @@ async function download(own: Coordinator, name: string, signal: AbortSignal): Pr
   try {
     signal.throwIfAborted()
     await fresh.whenSynced()
-    return { doc: doc.fork(), snapshot: doc.deltaSince(), generation: generationOf(fresh.replica.note) }
+    const { version: received, note } = fresh.replica
+    const accepted = doc.fork()
+    // Initial content that the daemon lacks would count as edits, and be there twice once another device has added it.
+    initializeLike(accepted.engine, own.replica.engine)
+    return { doc: accepted, snapshot: accepted.deltaSince(), received, generation: generationOf(note) }
   } catch (error) {
     signal.throwIfAborted()
     throw error

@@ -25,7 +25,7 @@ export { listUnsent, logOut, type LocalDataOptions, type LogOutOptions } from '.
 export { MemoryStore } from './memory-store.js'
 export { open, SyncedDoc, type AttachmentOptions, type OpenOptions } from './open.js'
 export { applyPatch } from './patch.js'
-export type { Review, UnsentEdit } from './review.js'
+export type { Review, ReviewOptions, UnsentEdit } from './review.js'
 export {
   ObjectHandle,
   RecordHandle,

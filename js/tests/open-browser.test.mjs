@@ -347,7 +347,7 @@ test('without Web Locks each tab connects, and without IndexedDB it works online
   await expectIn(tabs, openSockets, 1)
 })
 
-test('all tabs know whether the user may write, also offline, and hear of a new token', async t => {
+test('all tabs know whether the user may write, also offline, and follow a review and a new token', async t => {
   const { daemon, keys, sign } = await daemonWithKeys(t)
   await daemon.stop('SIGTERM')
   await daemon.start(['--keys', keys, '--origin', site.origin])
@@ -357,9 +357,14 @@ test('all tabs know whether the user may write, also offline, and hear of a new 
   const canWrite = () => doc.status.canWrite
   const tabs = await Promise.all([openTab(profile, options), openTab(profile, options)])
   await expectIn(tabs, canWrite, false)
+  await tabs[1].evaluate(() => ['kept', 'dropped'].forEach(item => doc.set('items').add(item)))
+  await expectIn(tabs, errorCode, 'read-only')
+  await tabs[1].evaluate(() => doc.reviewUnsent().then(({ edits, keep }) => keep(edits.filter(({ value }) => value === 'kept'))))
+  await expectIn(tabs, items, ['kept'])
   rights = { write: ['notes'] }
   await tabs[1].evaluate(() => doc.retry())
   await expectIn(tabs, canWrite, true)
+  await expectIn(tabs, status, SYNCED)
 
   await setOffline(true)
   for (const tab of tabs) await tab.evaluate(() => doc.close())

@@ -248,22 +248,48 @@ test('a workspace keeps the edits that fit into a quota, also of a document that
   const daemon = await Daemon.start(t, '--quota', 'notes/* bytes=20KiB')
   const notes = await openNotes(t, { server: daemon.url })
   const doc = await notes.open('notes/a')
-  const Note = schema.object({ title: schema.text(), tags: schema.list(schema.string()), body: schema.text() })
-  const initial = { title: 'Untitled', tags: ['new'], body: '' }
-  doc.initialize(initial, Note)
-  doc.text('title').insert(0, 'Not ')
-  doc.text('body').insert(0, Array.from({ length: 5000 }, () => crypto.randomUUID()).join(''))
+  const cards = schema.list(schema.object({ id: schema.string() }))
+  const Board = schema.declared(schema.object({ title: schema.text(), todo: cards, done: cards, body: schema.text() }))
+  const initial = { title: 'Untitled', todo: [{ id: 'a' }, { id: 'b' }], done: [], body: '' }
+  doc.initialize(initial, Board)
+  const board = doc.as(Board)
+  board.at('title').insert(0, 'Not ')
+  board.at('done').moveHere(0, board.at('todo').at(0))
+  board.at('body').insert(0, Array.from({ length: 5000 }, () => crypto.randomUUID()).join(''))
   await assert.rejects(doc.whenSynced(), { code: 'edits-refused' })
   const review = await doc.reviewUnsent()
+  // The initial content counted as edits, so its cards were there twice on the next device.
+  assert.deepEqual(review.edits.map(({ path, type }) => `${type} ${path}`).sort(), ['insert /body', 'move /done/0', 'put /title'])
   await review.keep(review.edits.filter(({ path }) => path !== '/body'))
   await eventually(() => notes.status, SYNCED)
-  doc.initialize(initial, Note)
-  const expected = { title: 'Not Untitled', tags: ['new'], body: '' }
-  assert.deepEqual(doc.as(Note).toJSON(), expected)
   const other = await openDoc(t, { server: daemon.url })
-  other.initialize(initial, Note)
+  other.initialize(initial, Board)
   await other.whenSynced()
-  assert.deepEqual(other.as(Note).toJSON(), expected)
+  const expected = { title: 'Not Untitled', todo: [{ id: 'b' }], done: [{ id: 'a' }], body: '' }
+  assert.deepEqual([board.toJSON(), other.as(Board).toJSON()], [expected, expected])
+})
+
+test('the first edit of a string that a backend has written is one edit', async t => {
+  const { options } = await setUp(t, READER)
+  const doc = await openDoc(t, options)
+  await doc.whenSynced()
+  doc.text('title').insert(0, 'North ')
+  await assert.rejects(doc.whenSynced(), { code: 'read-only' })
+  const { edits, keep } = await doc.reviewUnsent()
+  assert.deepEqual(edits, [{ path: '/title', type: 'put', value: 'North Depot', canKeep: true }])
+  await keep(edits)
+  assert.deepEqual([doc.toJSON(), doc.conflicts()], [{ title: 'North Depot' }, []])
+})
+
+test('a viewer who keeps nothing of a document that the daemon lacks is left with its initial content', async t => {
+  const { backend, options } = await setUp(t, READER)
+  const doc = await openDoc(t, { ...options, name: 'notes/new' })
+  doc.initialize({ title: 'Untitled' })
+  doc.put('title', 'Mine')
+  await assert.rejects(doc.whenSynced(), { code: 'read-only' })
+  await (await doc.reviewUnsent()).keep([])
+  await eventually(() => doc.status, SYNCED)
+  assert.deepEqual([doc.toJSON(), await backend.read('notes/new')], [{ title: 'Untitled' }, 404])
 })
 
 test('a review says why there is no copy to compare with, and can be given up while offline', async t => {
