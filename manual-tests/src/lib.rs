@@ -18,6 +18,7 @@ pages! {
     readme: "README.md",
     apps_attachments: "docs/apps/attachments.md",
     apps_moves: "docs/apps/moves.md",
+    apps_rights: "docs/apps/rights.md",
     apps_rust_documents: "docs/apps/rust/documents.md",
     apps_rust_editors: "docs/apps/rust/editors.md",
     apps_rust_first_app: "docs/apps/rust/first-app.md",
