@@ -224,7 +224,12 @@ impl Run {
         let mut now = self.read(release);
         let mut survivor = None;
         let has_same_field = match (&mine, &theirs) {
-            (Action::Edit(a, ty, _), Action::Edit(b, other, _)) if a == b && ty != other => return,
+            // The oracle has no rule for two edits of one field as two types, or for one inside a variant.
+            (Action::Edit(a, ty, new), Action::Edit(b, other, _))
+                if a == b && (ty != other || new.is_object()) =>
+            {
+                return;
+            }
             (Action::Edit(a, _, new), Action::Edit(b, _, other)) => a == b && new != other,
             // A form cannot tell that the colleague's drag came first, and so leaves such a record where it was.
             (Action::Remove(id), Action::Drag(_, Place(owner, _))) if id == owner => return,

@@ -26,6 +26,7 @@ mod forgetting;
 mod freeing;
 mod handle;
 mod handle_releases;
+mod handle_rights;
 mod history;
 mod http;
 mod http_client;

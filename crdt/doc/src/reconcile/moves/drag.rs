@@ -80,8 +80,8 @@ pub(super) fn replace_earlier_copies(
         keep_unseen(state, &original, &mut new, &late.collect());
         // Within one transaction, the app may also change what it drags, such as the status of a card.
         let is_one_action = copy.end.is_none();
-        if (is_one_action || is_copy_of(&new, &stored)) && !would_gain_fields(&new, &stored, records.shape())
-        {
+        let is_whole = reads_as_copy(&stored) || !would_gain_fields(&new, &stored, records.shape());
+        if is_whole && (is_one_action || is_copy_of(&new, &stored)) {
             drags.push((copy, original, id.1.clone(), new));
         }
     }
