@@ -166,7 +166,9 @@ class Run {
     if (way.startsWith('cut')) board.reconcile(apply(structuredClone(view), { moved }))
     if (way === 'cut and push' && ['todo', 'done'].includes(field.key)) board.at(field.name).push(find(view, moved))
     else board.reconcile(edited)
-    assert.deepEqual(board.toJSON(), edited, 'the release does not read what it has written')
+    // A set that continues the list of another release is not sorted.
+    const compared = field?.leaf === 'choices' ? normal : value => value
+    assert.deepEqual(compared(board.toJSON()), compared(edited), 'the release does not read what it has written')
     apply(this.oracle, action, true)
     return action
   }
@@ -182,9 +184,11 @@ class Run {
     if (hasSameField && (mine.field.leaf !== theirs.field.leaf || mine.field.leaf === 'union')) return
     // A form cannot tell that the colleague's drag came first, and so leaves such a record where it was.
     if (mine.field === undefined && theirs.moved && theirs.owner === mine.moved) return
+    const now = release.board.toJSON()
+    // If the colleague's value reads as the one that the form has chosen, the form has nothing left to change.
+    if (hasSameField && mine.field.leaf && isDeepStrictEqual(find(now, mine.owner)[mine.field.name], mine.value)) return
     this.log.push({ release: this.releases.indexOf(release), way: 'form', ...mine, field: mine.field?.name })
 
-    const now = release.board.toJSON()
     // A record that is dragged out of a deleted one survives.
     const isRemoval = theirs.field === undefined && theirs.moved !== mine.moved
     const survives = dragged && isRemoval && find(now, mine.moved) === undefined
@@ -196,7 +200,8 @@ class Run {
     else if (mine.field !== undefined) assert.notDeepEqual(overlaps, [], 'a lost edit is not reported')
     if (hasSameField && ['string', 'text', 'counter'].includes(mine.field.leaf)) assert.equal(overlaps.length, 1)
     if (isPossible && mine.field?.leaf && theirs.field?.leaf && !hasSameField) assert.deepEqual(overlaps, [])
-    if (undo.undo()) {
+    // An undo reverts neither a max register nor an entry of a log.
+    if (!['max', 'log'].includes(mine.field?.leaf) && undo.undo()) {
       assert.deepEqual(normal(this.doc.toJSON()), before, 'the form is not one undo step')
       undo.redo()
     }

@@ -60,7 +60,8 @@ function mergeRules(field: Field): Rules {
 
 function packReading(field: Field, value: unknown, isDeclared: boolean): [Uint8Array, Uint8Array] {
   const rules: Rules = isDeclared ? [['declared'], ['placed']] : [['placed']]
-  if (field.varies === true) return [pack(value as Value), pack(rules.concat(rulesByParts(field, value, mergeRules)))]
+  if (field.varies === true)
+    return [pack(value as Value), pack(rules.concat(rulesByParts(field, value, mergeRules)))]
   for (const [part, pattern] of fieldsIn(field)) {
     for (const [name = ''] of mergeRules(part)) rules.push([name, pattern])
   }
@@ -79,7 +80,8 @@ export function applyChanges(
   if (base === undefined && !field.accepts(stored)) return { value: input, overlaps: [] }
   const now = readingOf(field, stored)
   const nothing = new Uint8Array()
-  const packedBase: [Uint8Array, Uint8Array] = base === undefined ? [nothing, nothing] : packReading(field, base, isDeclared)
+  const packedBase: [Uint8Array, Uint8Array] =
+    base === undefined ? [nothing, nothing] : packReading(field, base, isDeclared)
   const { value, overlaps } = mergeReadings(
     pack((stored ?? null) as Value),
     ...packReading(field, now, isDeclared),
@@ -97,7 +99,9 @@ function asRead(overlap: Overlap, top: Field, versions: unknown[]): Overlap {
   for (const key of keysOf(overlap.path)) {
     // In a union, only a value tells which variant the key belongs to.
     const owner: Field | undefined = field
-    const candidates: (Parts | undefined)[] = owner ? [owner.parts, ...values.map((value) => partsOf(owner, value))] : []
+    const candidates: (Parts | undefined)[] = owner
+      ? [owner.parts, ...values.map((value) => partsOf(owner, value))]
+      : []
     const parts = candidates.find((parts) => parts?.at(key) !== undefined)
     path += segment(parts?.names?.get(key) ?? key)
     field = parts?.at(key)

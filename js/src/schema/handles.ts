@@ -373,7 +373,13 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
       const length = Math.min(count, this.length - index)
       const getElements = () => Array.from({ length }, (_, offset) => this.readElement(index + offset))
       const { behaviour } = this.element
-      deleteElements(this, index, count, declaredRules(behaviour, this.records, getElements), readerOf(behaviour))
+      deleteElements(
+        this,
+        index,
+        count,
+        declaredRules(behaviour, this.records, getElements),
+        readerOf(behaviour),
+      )
     })
   }
 
@@ -381,7 +387,10 @@ export class TypedListHandle<Element extends ElementSchema> extends ListBase<Inf
   reconcile(values: readonly InitOf<Element>[]): void
   /** Saves a form. `base` is what the form has read, and the edits that have arrived since then stay. */
   reconcile(values: readonly InitOf<Element>[], options: { base: readonly InitOf<Element>[] }): Saved
-  reconcile(values: readonly InitOf<Element>[], options?: { base: readonly InitOf<Element>[] }): Saved | undefined {
+  reconcile(
+    values: readonly InitOf<Element>[],
+    options?: { base: readonly InitOf<Element>[] },
+  ): Saved | undefined {
     return reconcileHandle(this, this.schema, values, 'values', options)
   }
 

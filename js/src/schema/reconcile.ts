@@ -16,7 +16,15 @@ import { pack, setEntry } from '../packed.js'
 import type { Value } from '../types.js'
 import { applyChanges, readerOf, readingOf, type Overlap } from './changes.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
-import { canHold, declaredRules, hidesMaps, isRecord, needsReconciling, scopeOf, type Field } from './records.js'
+import {
+  canHold,
+  declaredRules,
+  hidesMaps,
+  isRecord,
+  needsReconciling,
+  scopeOf,
+  type Field,
+} from './records.js'
 import type { Parts, Records, Variants } from './schema.js'
 import { addMembers, startsRemoveWinsSet } from './sets.js'
 import { noteVariants, type VariantChange } from './variant-notes.js'
@@ -124,12 +132,7 @@ class Plan {
   readonly #stored: unknown
   readonly #declared: Records | undefined
 
-  constructor(
-    field: Field,
-    input: unknown,
-    stored: unknown,
-    declared: Records | undefined,
-  ) {
+  constructor(field: Field, input: unknown, stored: unknown, declared: Records | undefined) {
     this.#field = field
     this.#input = input
     this.#scope = scopeOf(declared)
@@ -296,7 +299,13 @@ class Plan {
       }
       if (before !== undefined) setEntry(entries, key, before)
       if (!isUnchanged)
-        this.replacements.push({ map: at.pointer, key, field, input: contentOf(field, value), isNew: before === undefined })
+        this.replacements.push({
+          map: at.pointer,
+          key,
+          field,
+          input: contentOf(field, value),
+          isNew: before === undefined,
+        })
     }
     return entries
   }

@@ -41,7 +41,11 @@ export function rulesOfValue(field: Field, value: unknown, isDeclared: boolean):
 }
 
 /** Gives patterns to the rules that `rulesOf` returns for each part of a value. */
-export function rulesByParts(field: Field, value: unknown, rulesOf: (part: Field, content: unknown) => Rules): Rules {
+export function rulesByParts(
+  field: Field,
+  value: unknown,
+  rulesOf: (part: Field, content: unknown) => Rules,
+): Rules {
   const demands = new Map<string, Demand>()
   visitParts(field, value, TOP, (part, content, { pointer, pattern }) => {
     for (const rule of rulesOf(part, content)) {

@@ -30,7 +30,8 @@ fn choices(edits: &[RebasedEdit]) -> Vec<Choice<'_>> {
     let is_removal = |edit: &RebasedEdit| matches!(edit.what(), RebasedChange::Removed(_));
     let is_typing = |edit: &RebasedEdit| matches!(edit.what(), RebasedChange::Inserted(_));
     let typed = SortedSet::from_iter(edits.iter().filter(|edit| is_typing(edit)).map(RebasedEdit::path));
-    let halves = edits.iter().enumerate().filter(|(_, edit)| is_removal(edit) && typed.contains(&edit.path()));
+    let halves =
+        edits.iter().enumerate().filter(|(_, edit)| is_removal(edit) && typed.contains(&edit.path()));
     let removals = SortedMap::from_iter(halves.map(|(index, edit)| (edit.path(), index)));
 
     let mut choices = Vec::new();

@@ -258,10 +258,10 @@ impl<'a> Write<'a> {
             // The records inside one that has been set aside are gone from the value.
             let Some(record) = new.below_mut(&keys) else { continue };
             let value = record.to_value();
-            let reads_as_new = |stored: &Value| self.reads_as(&whole, &keys, stored);
+            let read = |stored: &Value| self.read_in_place(&whole, &keys, stored);
             // The answers of a new room are not those of a deleted one.
             if let Some((field, id)) = self.records.id(&value)
-                && let Some(home) = trash.take(state, (field, id), record, !is_part, &reads_as_new)
+                && let Some(home) = trash.take(state, (field, id), record, !is_part, &read)
                 // A record whose cut has lost against a drag is shown, and is no rival of itself.
                 && !shown.exceed(usize::from(is_written) + usize::from(state.shows(&home)), id, record)
                 && !written.exceed(1, id, record)
@@ -284,14 +284,14 @@ impl<'a> Write<'a> {
         self.keep_unread(state, new);
     }
 
-    /// Whether the app would read the `whole` value that it is writing, if that had the `stored` record at some keys.
-    fn reads_as(&self, whole: &Value, keys: &[String], stored: &Value) -> bool {
-        let Some(reader) = self.reader else { return false };
+    /// What the app would read from a `stored` record, if that were at some keys of the `whole` value that it is writing.
+    fn read_in_place(&self, whole: &Value, keys: &[String], stored: &Value) -> Option<Value> {
+        let reader = self.reader?;
         let mut with_stored = Node::of_value(whole);
-        if let Some(record) = with_stored.below_mut(keys) {
-            *record = Node::of_value(stored);
-        }
-        reader(&with_stored.to_value()).is_some_and(|read| Some(read) == reader(whole))
+        let written = replace(with_stored.below_mut(keys)?, Node::of_value(stored));
+        let reading = reader(&with_stored.to_value())?;
+        let (_, id) = self.records.id(stored)?;
+        Namesakes::of(&reading, &self.records).holders(id, &written).pop().cloned()
     }
 
     /// Gives the returning records what the app cannot read in their originals. `new` has their stubs.

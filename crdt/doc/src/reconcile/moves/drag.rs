@@ -61,9 +61,10 @@ pub(super) fn replace_earlier_copies(
             }
             readings.pop()
         };
-        let reads_as_copy = |_: &Value| read_original().is_some_and(|read| is_copy(&read));
         // The answers of a deleted room go to the trash with it.
-        let Some(original) = trash.take(state, id, &new, false, &reads_as_copy) else { continue };
+        let Some(original) = trash.take(state, id, &new, false, &|_| read_original().cloned()) else {
+            continue;
+        };
         // Deleting the later of two records only takes a duplicate away.
         let is_later = copies[..=age].iter().any(|later| original.keys().starts_with(later.home.keys()));
         if is_later || !is_untouched(state, copy, &original) {
@@ -80,7 +81,8 @@ pub(super) fn replace_earlier_copies(
         keep_unseen(state, &original, &mut new, &late.collect());
         // Within one transaction, the app may also change what it drags, such as the status of a card.
         let is_one_action = copy.end.is_none();
-        let is_whole = reads_as_copy(&stored) || !would_gain_fields(&new, &stored, records.shape());
+        let is_whole = read_original().is_some_and(|read| is_copy(&read))
+            || !would_gain_fields(&new, &stored, records.shape());
         if is_whole && (is_one_action || is_copy_of(&new, &stored)) {
             drags.push((copy, original, id.1.clone(), new));
         }

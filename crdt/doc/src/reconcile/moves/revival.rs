@@ -44,14 +44,14 @@ impl TrashIndex {
     }
 
     /// Takes the home of the deleted record that has this id and the type of `new`, if it is certain which one that is.
-    /// A record of another release may have few of its fields, so `reads_as_new` says whether the app reads one as `new`.
+    /// A record of another release may have few of its fields, so `read` gives what the app reads from one.
     pub(super) fn take(
         &mut self,
         state: &State,
         (field, id): (&str, &Value),
         new: &Node,
         may_be_part: bool,
-        reads_as_new: &dyn Fn(&Value) -> bool,
+        read: &dyn Fn(&Value) -> Option<Value>,
     ) -> Option<Path> {
         let nodes = state.nodes();
         let by_id = self.by_field.entry(field.to_owned()).or_insert_with(|| {
@@ -64,6 +64,12 @@ impl TrashIndex {
         });
         let homes = by_id.get_mut(&id.to_string())?;
         let is_deleted = |home: &Path| state.is_kept(home) && !deletions(state, home).is_empty();
+        let reads_as_new = |old: &Value| {
+            // A value may leave out some of what was read, such as the containers that a later step writes.
+            let mut given = new.clone();
+            keep_other_fields(&mut given);
+            read(old).is_some_and(|read| is_copy_of(&given, &read))
+        };
         let fits =
             |home: &Path| state.value_of(home).is_some_and(|old| is_alike(&old, new) || reads_as_new(&old));
         let candidates =
