@@ -182,7 +182,9 @@ describe('the id of a record', () => {
   }
 
   test('is not the field `key` across lists', () => {
-    assert.deepEqual(lastDone({ todo: [{ key: 'C', pin: 1 }], done: [] }, { todo: [], done: [{ key: 'C' }] }), { key: 'C' })
+    const doc = Doc.from({ todo: [{ key: 'C' }], done: [] }, { declared: true })
+    doc.as(Board).reconcile({ todo: [], done: [{ key: 'C' }] })
+    assert.deepEqual(doc.trash.list().map(({ value }) => value), [{ key: 'C' }])
   })
 
   test('carries no field to another record that has it too', () => {
