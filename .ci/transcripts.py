@@ -14,7 +14,7 @@ from pathlib import Path
 # For each correction: the styles of session in which it can show, and the lines at which it can begin.
 CORRECTIONS: dict[str, tuple[set[str], str]] = {
     "an undo or a redo": ({"Plain", "Movable", "Declared"}, r"\d reverts "),
-    "a move in place of a value keeps its map": ({"Movable"}, r"\d writes Ok\(\(\)\) "),
+    "a move in place of a value, or a key that a moved record has left": ({"Movable"}, r"\d writes "),
     "repeated ids, and the trash for replaced records": ({"Declared"}, r"\d (writes|tries) "),
     "conflicts that were hidden": ({"Declared"}, r"(\d has conflicts|(\d|a newcomer) hears) "),
 }
@@ -33,6 +33,12 @@ def sessions(path: Path) -> Iterator[list[str]]:
     yield lines
 
 
+def lacks_a_patch(old: str, new: str) -> bool:
+    """Whether a change only lacks a patch that set a list element to a map. A release sent that for an element that it took for null."""
+    patches = re.finditer(r'Value \{ path: "[^"]*/\d+", value: Some\(Map\(.*?\)\) \}, ', old)
+    return any(old[: patch.start()] + old[patch.end() :] == new for patch in patches)
+
+
 def main() -> None:
     outcomes: Counter[str] = Counter()
     equal_lines = 0
@@ -43,7 +49,7 @@ def main() -> None:
         for old, new in zip_longest(released, current, fillvalue=""):
             if old.startswith("seed "):
                 step = old.strip()
-            if old == new:
+            if old == new or lacks_a_patch(old, new):
                 equal_lines += 1
                 continue
             for name, (styles, pattern) in CORRECTIONS.items():

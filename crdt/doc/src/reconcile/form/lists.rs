@@ -82,13 +82,13 @@ impl Merge<'_> {
                     }
                 }
             }
-            for index in my_start..my_end {
+            for (index, element) in (my_start..).zip(&mine[my_start..my_end]) {
                 match my_list.sources[index] {
                     Some(source) if my_list.stays[source] && their_list.has_moved(source) => {}
                     Some(source) => places.push((index, versions(source))),
                     None => {
                         let twin = twins.get(&index).map(|twin| &theirs[*twin]);
-                        places.push((index, Versions { base: None, mine: Some(&mine[index]), theirs: twin }));
+                        places.push((index, Versions { base: None, mine: Some(element), theirs: twin }));
                     }
                 }
             }
