@@ -5,15 +5,15 @@ pub use crdt_core::internal::{apply_as_peer, sorted};
 #[cfg(feature = "doc")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumber, ShownNode};
+#[cfg(feature = "json")]
+#[doc(no_inline)]
+pub use crdt_doc::internal::{CELL_TYPES, Outline, Runs, Splice};
 #[cfg(feature = "serde")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{
     IdScope, Passage, Reading, ShapeRule, UNASSIGNED_IDS, ValueReader, block_id, diff_lines, is_other_record,
     match_passages, merge_readings, record_id,
 };
-#[cfg(feature = "json")]
-#[doc(no_inline)]
-pub use crdt_doc::internal::{Outline, Runs, Splice};
 #[cfg(feature = "yjs")]
 #[doc(no_inline)]
 pub use crdt_interop::internal::edit;

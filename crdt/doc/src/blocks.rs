@@ -66,6 +66,8 @@ pub use error::BlocksError;
 #[doc(hidden)]
 pub use inline::Runs;
 #[doc(hidden)]
+pub use node::CELL_TYPES;
+#[doc(hidden)]
 pub use outline::{Outline, Splice};
 
 impl Doc {

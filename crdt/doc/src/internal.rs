@@ -2,7 +2,7 @@
 
 #[cfg(feature = "json")]
 #[doc(no_inline)]
-pub use crate::blocks::{Outline, Runs, Splice};
+pub use crate::blocks::{CELL_TYPES, Outline, Runs, Splice};
 #[doc(no_inline)]
 pub use crate::encoding::stored::is_compact;
 #[doc(no_inline)]

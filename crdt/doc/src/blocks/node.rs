@@ -96,8 +96,7 @@ impl Node {
 
     /// Whether it is the cell of a table. Its parent is then a row, and the parent of that a table.
     pub(super) fn is_cell(&self) -> bool {
-        matches!(self.kind(), "tableCell" | "tableHeader" | "table_cell" | "table_header")
-            || self.attr("colspan").is_some() && self.attr("rowspan").is_some()
+        CELL_TYPES.contains(&self.kind()) || self.attr("colspan").is_some() && self.attr("rowspan").is_some()
     }
 
     /// Whether it is a list. Readers without a schema must agree with editors, so the name decides.
@@ -232,3 +231,6 @@ impl Node {
                 && self.attrs().filter(is_set).eq(other.attrs().filter(is_set))
     }
 }
+
+/// The names that editors give to the cells of a table.
+pub const CELL_TYPES: [&str; 4] = ["tableCell", "tableHeader", "table_cell", "table_header"];

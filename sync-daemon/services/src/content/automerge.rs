@@ -7,14 +7,12 @@
 //! | `plan.rs` | the first step: what corresponds to what |
 //! | `runs.rs` | the node of a text that is given in the rich view |
 //! | `text.rs` | the diff of a text, block by block |
-//! | `typing.rs` | typing that a merge would put into the wrong block |
 
 pub(super) mod node;
 pub(super) mod paste;
 pub(super) mod plan;
 pub(super) mod runs;
 pub(super) mod text;
-pub(super) mod typing;
 
 use automerge::transaction::{CommitOptions, Transactable};
 use automerge::{AutoCommit, AutomergeError, ObjId, Prop, ROOT, hydrate};

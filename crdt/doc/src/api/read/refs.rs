@@ -117,6 +117,13 @@ impl<'a> Ref<'a> {
         }
     }
 
+    /// Whether the value there is a counter.
+    #[doc(hidden)]
+    pub fn is_counter(&self) -> bool {
+        let Some(Found::At(path)) = self.state.resolve(&self.pointer) else { return false };
+        path.parent().is_some_and(|(_, key)| key.ty == ContainerType::Counter)
+    }
+
     /// A number that changes when the map there, or one around it, is deleted or replaced. The npm package uses it to
     /// tell a deleted record from one that has become empty.
     #[doc(hidden)]

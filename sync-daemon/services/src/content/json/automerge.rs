@@ -327,3 +327,22 @@ fn create(value: &Value, options: &JsonOptions) -> hydrate::Value {
         }
     }
 }
+
+/// Whether the number at a JSON pointer is a counter.
+pub(super) fn is_counter(doc: &AutoCommit, path: &str) -> bool {
+    let Ok(path) = Pointer::parse(path) else { return false };
+    let mut object = automerge::ROOT;
+    for token in path.tokens() {
+        let key = token.decoded();
+        let found = match (doc.object_type(&object), key.parse::<usize>()) {
+            (Ok(automerge::ObjType::List), Ok(index)) => doc.get(&object, index),
+            _ => doc.get(&object, &*key),
+        };
+        match found {
+            Ok(Some((automerge::Value::Object(_), inner))) => object = inner,
+            Ok(Some((value, _))) => return value.is_counter(),
+            _ => return false,
+        }
+    }
+    false
+}

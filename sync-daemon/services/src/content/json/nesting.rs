@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crdt::doc::Value;
+use crdt::internal::CELL_TYPES;
 use json_patch::jsonptr::{Pointer, PointerBuf};
 
 use super::JsonError;
@@ -22,9 +23,8 @@ const LISTS: [&str; 8] = [
     "tableRow",
     "table_row",
 ];
-/// Those that hold any blocks. An app can give them inline content instead, which its page then shows.
-const ITEMS: [&str; 7] =
-    ["listItem", "list_item", "blockquote", "tableCell", "tableHeader", "table_cell", "table_header"];
+/// Those that hold any blocks, as cells do. An app can give them inline content instead, which its page then shows.
+const ITEMS: [&str; 3] = ["listItem", "list_item", "blockquote"];
 const CODE_BLOCKS: [&str; 2] = ["codeBlock", "code_block"];
 const RULES: [&str; 2] = ["horizontalRule", "horizontal_rule"];
 
@@ -39,7 +39,7 @@ pub(super) fn check(new: &Value, old: Option<&Value>, path: &Pointer) -> Result<
     for (_, page) in &old_pages {
         survey.add(page);
     }
-    for kind in ITEMS.into_iter().chain(LISTS) {
+    for kind in ITEMS.into_iter().chain(CELL_TYPES).chain(LISTS) {
         if !survey.textblocks.contains(kind) {
             survey.containers.insert(kind);
         }

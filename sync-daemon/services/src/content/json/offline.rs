@@ -7,7 +7,7 @@ use ring::digest::{SHA256, digest};
 
 use super::super::deep::on_large_stack;
 use super::target::invalid;
-use super::three_way::{self, Conflict, Proposal, Snapshot, Trial};
+use super::three_way::{self, Conflict, Proposal, Snapshot, Types};
 use super::{Admit, JsonEdit, JsonError, JsonErrorKind, JsonOptions, convert, write, write_if};
 
 /// Applies an edit to `base`, which is an earlier state of `doc`, and then merges that into `doc`. The other arguments
@@ -68,19 +68,23 @@ impl OfflineEdit<'_> {
         if let Some(doc) = doc.as_doc().filter(|_| self.options.is_declared()) {
             trash.extend(doc.trash().into_iter().map(|record| record.value));
         }
-        let shown = if self.options.is_typed() { super::typed_value(doc) } else { doc.rich_value() };
-        Snapshot { shown, trash }
+        let rich = if self.options.is_typed() { super::typed_value(doc) } else { doc.rich_value() };
+        Snapshot::new(&doc.value(), rich, doc, &trash)
+    }
+}
+
+impl Types for AnyDoc {
+    fn is_counter(&self, path: &str) -> bool {
+        match self {
+            AnyDoc::Doc(doc) => doc.at_pointer(path).is_counter(),
+            #[cfg(feature = "gateways")]
+            AnyDoc::Automerge(doc) => super::automerge::is_counter(doc.automerge(), path),
+            _ => false,
+        }
     }
 
-    fn displaced_texts(&mut self) -> Result<Vec<String>, JsonError> {
-        #[cfg(feature = "gateways")]
-        if let (AnyDoc::Automerge(original), AnyDoc::Automerge(edited), AnyDoc::Automerge(doc)) =
-            (&mut *self.original, &mut *self.edited, &mut *self.doc)
-        {
-            let heads = original.edit(|doc| doc.get_heads());
-            return Ok(super::super::automerge::typing::displaced(edited, doc, &heads)?);
-        }
-        Ok(Vec::new())
+    fn is_unordered(&self, path: &str) -> bool {
+        self.as_doc().is_some_and(|doc| doc.at_pointer(path).list_len().is_none())
     }
 }
 
@@ -89,10 +93,10 @@ impl Proposal for OfflineEdit<'_> {
         self.snapshot(self.edited)
     }
 
-    fn merge_on_trial(&mut self) -> Result<Trial, JsonError> {
+    fn merge_on_trial(&mut self) -> Result<Snapshot, JsonError> {
         let mut merged = copy(self.doc)?;
         merge(&mut merged, self.edited, self.original.version())?;
-        Ok(Trial { merged: self.snapshot(&merged), displaced: self.displaced_texts()? })
+        Ok(self.snapshot(&merged))
     }
 
     fn replace(&mut self, content: Value) -> Result<(), JsonError> {

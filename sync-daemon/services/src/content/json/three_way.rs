@@ -1,38 +1,62 @@
 //! Holds a write with a base to the rule of a three-way merge.
 //!
-//! A CRDT merges any two edits, but not always into something that either side meant: two corrections of one word give
-//! a third, and a block that is replaced with a copy lacks what was typed in it. So the edit is merged into a copy of the
-//! document first, and the words of the result are counted. It must gain and lose exactly what the two sides have.
-//! Where it does not, the write's change of that place is taken back, and the rest is tried again.
+//! A CRDT merges any two edits, but not always into something that either side meant. Say that a backend deletes a line,
+//! while somebody presses Enter at its end and types a comment:
 //!
-//! This compares JSON, so it is the same for every kind of document, and leaves alone what a kind merges well.
+//! ```text
+//! base          written       current       predicted     merged on trial
+//! log();        charge();     log();        // limit      (an empty line)
+//! charge();                   // limit      charge();     // limitcharge();
+//!                             charge();
+//! ```
+//!
+//! So the three versions are aligned first, which finds the places that both sides have changed, and predicts the page. Then
+//! the edit is merged into a copy of the document. Where that differs from the page, the write's change of that place is taken
+//! back as a conflict, and the rest is tried again.
+//!
+//! This compares what the document shows, so it is the same for every kind of document, and leaves alone what a kind merges well.
 //!
 //! | file | contents |
 //! |---|---|
-//! | `tally.rs` | counts what a version has gained and lost |
-//! | `review.rs` | decides which changes of the write stay, and notes the conflicts |
-//! | `lists.rs`, `texts.rs` | the same for the elements of a list, and for the words of a text |
-//! | `alignment.rs`, `words.rs` | compare two lists, and two texts |
-//! | `text.rs`, `lines.rs` | read any form of text as characters or lines, and write it back |
+//! | `shown.rs` | a version in which each part says what it is |
+//! | `letters.rs`, `words.rs`, `lines.rs` | any form of text as letters, words and lines |
+//! | `alignment.rs`, `tables.rs` | which element of a list, and which column, continues which |
+//! | `moves.rs`, `cuts.rs` | values that have gone to another place, and lines that were split or joined |
+//! | `merge.rs`, `lists.rs`, `sentences.rs` | what of the write stays, and the page that this predicts |
+//! | `page.rs` | compares that page with the trial |
 
 mod alignment;
+mod cuts;
+mod letters;
 mod lines;
 mod lists;
-mod review;
-mod tally;
-mod text;
-mod texts;
+mod merge;
+mod moves;
+mod page;
+mod sentences;
+mod shown;
+mod tables;
+#[cfg(all(test, feature = "gateways"))]
+mod tests;
 mod words;
+
+use std::collections::BTreeSet;
 
 use crdt::doc::Value;
 use serde::{Deserialize, Serialize};
 
 use super::{JsonError, JsonOptions};
-use review::{Evidence, Scrutiny};
-use tally::{Suspects, Tally};
+use letters::OBJECT;
+use merge::{Merge, Versions};
+use moves::Name;
+pub(super) use shown::Types;
+use shown::{Part, Shown};
 
-/// How often a write is merged on trial. If it still fails, it conflicts as a whole.
-const MAX_TRIALS: usize = 8;
+/// How often changes are taken back from a write. If it still fails, it conflicts as a whole.
+const MAX_ROUNDS: usize = 8;
+
+/// How many characters of each version a conflict quotes.
+const MAX_QUOTED_CHARS: usize = 200;
 
 /// A place that both a write and others have changed since the base. Long contents are shortened.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -53,12 +77,47 @@ pub struct Conflict {
     pub(super) needs_copy: bool,
 }
 
+impl Conflict {
+    fn of(versions: Versions<'_>) -> Conflict {
+        let texts = versions.map(|version| version.map(|part| part.readable()).unwrap_or_default());
+        if texts[0] != texts[1] || texts[0] != texts[2] {
+            return Conflict::quoting(texts);
+        }
+        // Only their formatting differs.
+        Conflict::quoting(
+            versions.map(|version| version.map(|part| part.to_value().to_string()).unwrap_or_default()),
+        )
+    }
+
+    fn quoting(texts: [String; 3]) -> Conflict {
+        let [base, written, current] = texts.map(|text| {
+            let text = text.replace(OBJECT, " ");
+            let text = text.trim();
+            let mut quoted: String = text.chars().take(MAX_QUOTED_CHARS).collect();
+            if quoted.len() < text.len() {
+                quoted.push('…');
+            }
+            quoted
+        });
+        Conflict { path: String::new(), line: None, base, written, current, needs_copy: false }
+    }
+}
+
 /// One version of a document.
 pub(super) struct Snapshot {
-    /// Its rich view.
-    pub(super) shown: Value,
-    /// The records in its trash, if the writer has declared that deletions go there. Their content is not lost.
-    pub(super) trash: Vec<Value>,
+    shown: Part,
+    /// What is in its trash, if the writer has declared that deletions go there.
+    trash: BTreeSet<Name>,
+}
+
+impl Snapshot {
+    pub(super) fn new(plain: &Value, rich: Value, types: &dyn Types, trash: &[Value]) -> Self {
+        let mut names = BTreeSet::new();
+        for record in trash {
+            Name::collect(&Shown::data(record), &mut names);
+        }
+        Snapshot { shown: Shown::of(plain, rich, types), trash: names }
+    }
 }
 
 /// An edit of the base, which can be replaced with a smaller one.
@@ -67,16 +126,10 @@ pub(super) trait Proposal {
     fn edited(&self) -> Snapshot;
 
     /// Merges the edit into a copy of the document.
-    fn merge_on_trial(&mut self) -> Result<Trial, JsonError>;
+    fn merge_on_trial(&mut self) -> Result<Snapshot, JsonError>;
 
     /// Replaces the edit with one that gives the base this content.
     fn replace(&mut self, content: Value) -> Result<(), JsonError>;
-}
-
-pub(super) struct Trial {
-    pub(super) merged: Snapshot,
-    /// The texts that are complete, but that the merge has put into the wrong block.
-    pub(super) displaced: Vec<String>,
 }
 
 /// Takes out of an edit what others have done already, and what conflicts with their changes. Returns the conflicts.
@@ -86,34 +139,29 @@ pub(super) fn settle(
     current: &Snapshot,
     options: &JsonOptions,
 ) -> Result<Vec<Conflict>, JsonError> {
-    let theirs = Tally::between(base, current);
     let mut conflicts = Vec::new();
-    for trials in 1.. {
+    for round in 1.. {
         let edited = proposal.edited();
         if edited.shown == base.shown {
             break;
         }
-        let ours = Tally::between(base, &edited);
-        let Trial { merged, displaced } = proposal.merge_on_trial()?;
-        let suspects = Suspects::find(&ours, &theirs, &Tally::between(base, &merged), &displaced);
-        let evidence = Evidence { ours, theirs: &theirs, suspects, merged: merged.shown };
-
-        let versions = [&base.shown, &edited.shown, &current.shown];
-        let mut reviews =
-            Scrutiny::ALL.into_iter().map(|scrutiny| evidence.review(versions, scrutiny, options));
-        let smaller = reviews.find(|(rest, _)| *rest != edited.shown);
-        match smaller {
-            None if evidence.suspects.is_empty() => break,
-            Some((rest, found)) if trials < MAX_TRIALS => {
-                conflicts.extend(found);
-                proposal.replace(rest)?;
-            }
-            _ => {
-                conflicts.push(review::conflict_of_all(versions));
-                proposal.replace(base.shown.clone())?;
-                break;
-            }
+        let versions = [base, &edited, current];
+        let mut merge = Merge::new(versions, options);
+        let mut outcome = merge.run();
+        if !merge.pass.has_taken_back {
+            let Err(causes) = outcome.page.check(Some(&proposal.merge_on_trial()?.shown)) else { break };
+            merge.blame(causes);
+            outcome = merge.run();
         }
+        // What is left of the write may be no valid page, such as a list item that has lost its paragraph.
+        let rest = outcome.kept.filter(|rest| *rest != edited.shown && round < MAX_ROUNDS);
+        if rest.is_some_and(|rest| proposal.replace(rest.to_value()).is_ok()) {
+            conflicts.append(&mut merge.pass.conflicts);
+            continue;
+        }
+        conflicts.push(Conflict::of(versions.map(|version| Some(&version.shown))));
+        proposal.replace(base.shown.to_value())?;
+        break;
     }
     Ok(conflicts)
 }

@@ -1,19 +1,28 @@
-//! [`Alignment`]: how the list of one side continues that of the base.
+//! [`Alignment`]: how the list of one side continues that of the base, and where that is uncertain.
 
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crdt::doc::{ElementMatch, Value, match_elements, match_elements_by};
-use crdt::internal::{Passage, block_id, match_passages};
+use crdt::internal::{IdScope, Passage, block_id, match_passages, record_id};
 
-use super::review::readable;
-use super::tally::Tally;
-use super::text::{Text, field, is_cell, node_type};
+use super::letters::field;
+use super::shown::{ListKind, Part};
+use super::words::{split_words, starts_alphanumeric};
 
-pub(super) struct Alignment {
+pub(super) struct Alignment<'v> {
+    old: &'v [Part],
+    new: &'v [Part],
     matches: Vec<ElementMatch>,
     /// For each element of the base, its index on this side.
     targets: Vec<Option<usize>>,
+    /// What lies between the elements that stay in their places.
     gaps: Vec<Gap>,
+    /// Whether their places alone say which element is which.
+    is_certain: bool,
+    key: Option<String>,
+    changes: OnceCell<Changes>,
 }
 
 /// The elements of both lists before one that stays in its place, or before the end.
@@ -23,61 +32,39 @@ pub(super) struct Gap {
     pub(super) new: Range<usize>,
 }
 
-impl Alignment {
-    pub(super) fn new(old: &[Value], new: &[Value], key: Option<&str>) -> Self {
-        let are_blocks = old.iter().chain(new).all(|element| node_type(element).is_some());
-        match key {
-            Some(key) => Alignment::of_matches(match_elements_by(old, new, key), old.len()),
-            None if are_blocks => Alignment::of_blocks(old, new),
-            None => Alignment::of_matches(match_elements(old, new), old.len()),
+impl<'v> Alignment<'v> {
+    pub(super) fn new(old: &'v [Part], new: &'v [Part], kind: ListKind, key: Option<&str>) -> Self {
+        let values = |list: &[Part]| Vec::from_iter(list.iter().map(|element| element.to_value()));
+        let matches = match (kind, key) {
+            _ if old == new => (0..old.len()).map(ElementMatch::Kept).collect(),
+            (ListKind::Lines | ListKind::Rows | ListKind::Cells, _) => match_blocks(old, new),
+            (_, Some(key)) => match_elements_by(&values(old), &values(new), key),
+            (_, None) => match_elements(&values(old), &values(new)),
+        };
+        Alignment {
+            is_certain: false,
+            key: key.map(str::to_owned),
+            ..Alignment::of_matches(old, new, matches)
         }
     }
 
-    fn of_matches(matches: Vec<ElementMatch>, old_len: usize) -> Self {
-        let mut targets = vec![None; old_len];
-        let mut gaps = Vec::new();
-        let (mut old_start, mut new_start) = (0, 0);
+    pub(super) fn of_matches(old: &'v [Part], new: &'v [Part], matches: Vec<ElementMatch>) -> Self {
+        let mut targets = vec![None; old.len()];
         for (to, matched) in matches.iter().enumerate() {
             if let ElementMatch::Kept(from) | ElementMatch::Moved(from) = *matched {
                 targets[from] = Some(to);
             }
-            if let ElementMatch::Kept(from) = *matched {
-                gaps.push(Gap { old: old_start..from, new: new_start..to });
-                old_start = from + 1;
-                new_start = to + 1;
-            }
         }
-        gaps.push(Gap { old: old_start..old_len, new: new_start..matches.len() });
-        Alignment { matches, targets, gaps }
+        let gaps = gaps(&matches, old.len(), &|_, _| true);
+        Alignment { old, new, matches, targets, gaps, is_certain: true, key: None, changes: OnceCell::new() }
     }
 
-    fn of_blocks(old: &[Value], new: &[Value]) -> Self {
-        // Only their places tell cells and empty blocks apart.
-        let is_filled_in = |(old, new): (&Value, &Value)| {
-            old == new
-                || node_type(old) == node_type(new) && (is_cell(old) || readable(old).trim().is_empty())
-        };
-        if old.len() == new.len() && old.iter().zip(new).all(is_filled_in) {
-            return Alignment::of_matches((0..old.len()).map(ElementMatch::Kept).collect(), old.len());
-        }
+    pub(super) fn list(&self) -> &'v [Part] {
+        self.new
+    }
 
-        let first = Alignment::of_matches(match_passages(&passages(old), &passages(new), &[]), old.len());
-        let is_removed = |index: usize| first.targets.get(index) == Some(&None);
-        let mut matches = first.matches.clone();
-        for (matched, block) in matches.iter_mut().zip(new) {
-            let (ElementMatch::Kept(from) | ElementMatch::Moved(from)) = *matched else { continue };
-            // The content of a list does not fit a paragraph, so neither can be taken back without its type.
-            let is_wrapped =
-                node_type(&old[from]) != node_type(block) && (has_blocks(&old[from]) || has_blocks(block));
-            // A block that is rewritten beside a removed one may be a summary of both.
-            let adjoins_removal = is_removed(from + 1) || from.checked_sub(1).is_some_and(is_removed);
-            let is_summary =
-                adjoins_removal && block_id(block).is_none() && Tally::is_rewritten(&old[from], block);
-            if is_wrapped || is_summary {
-                *matched = ElementMatch::New;
-            }
-        }
-        Alignment::of_matches(matches, old.len())
+    pub(super) fn matches(&self) -> &[ElementMatch] {
+        &self.matches
     }
 
     pub(super) fn gaps(&self) -> &[Gap] {
@@ -89,13 +76,13 @@ impl Alignment {
         self.targets[index]
     }
 
-    /// The index in the base of an element that has moved.
-    pub(super) fn moved_from(&self, index: usize) -> Option<usize> {
-        if let ElementMatch::Moved(from) = self.matches[index] { Some(from) } else { None }
+    /// What this side has of an element of the base.
+    pub(super) fn version(&self, index: usize) -> Option<&'v Part> {
+        self.targets[index].map(|target| &self.new[target])
     }
 
-    pub(super) fn has_moves(&self) -> bool {
-        self.matches.iter().any(|matched| matches!(matched, ElementMatch::Moved(_)))
+    pub(super) fn has_moved(&self, index: usize) -> bool {
+        self.targets[index].is_some_and(|target| matches!(self.matches[target], ElementMatch::Moved(_)))
     }
 
     /// The indices of the new elements in a gap.
@@ -103,32 +90,169 @@ impl Alignment {
         gap.new.clone().filter(|to| self.matches[*to] == ElementMatch::New).collect()
     }
 
-    /// Whether this side has a new element directly before or after one of the base.
-    pub(super) fn adds_beside(&self, index: usize) -> bool {
-        let Some(target) = self.targets[index] else { return false };
-        let mut neighbours = target.checked_sub(1).into_iter().chain([target + 1]);
-        neighbours.any(|neighbour| self.matches.get(neighbour) == Some(&ElementMatch::New))
+    /// The gaps that overlap or touch a range of the base.
+    pub(super) fn gaps_at(&self, range: &Range<usize>) -> &[Gap] {
+        let first = self.gaps.partition_point(|gap| gap.old.end < range.start);
+        &self.gaps[first..self.gaps.partition_point(|gap| gap.old.start <= range.end)]
     }
 
-    /// The indices of the new elements in the place of one of the base.
-    pub(super) fn replacements(&self, index: usize) -> Vec<usize> {
-        let gap = self.gaps.get(self.gaps.partition_point(|gap| gap.old.end <= index));
-        gap.map(|gap| self.added(gap)).unwrap_or_default()
+    /// The JSON of the id of a record or a block.
+    pub(super) fn id(&self, element: &Part) -> Option<String> {
+        match element.as_block() {
+            Some(block) => block_id(&block.head.to_value()).map(Value::to_string),
+            None => {
+                let fields = self.key.as_deref().into_iter().chain(IdScope::Document.fields());
+                record_id(&element.to_value(), fields).map(|(_, id)| id.to_string())
+            }
+        }
+    }
+
+    /// Whether another element could just as well continue this one of the base, so that an edit of it may be meant for that.
+    ///
+    /// If a row is added above "2 | Tom | done" and all are renumbered, both "2 | Ian | done" and "3 | Tom | done" differ from
+    /// it in one cell.
+    pub(super) fn is_ambiguous(&self, index: usize) -> bool {
+        let Some(target) = self.targets[index].filter(|_| !self.is_certain) else { return false };
+        let (old, new) = (&self.old[index], &self.new[target]);
+        if self.id(old).is_some_and(|id| Some(id) == self.id(new)) {
+            return false;
+        }
+        let changes = self.changes.get_or_init(|| Changes::of(self));
+        if old == new {
+            return changes.has_twin[index];
+        }
+        let run_of = |position: usize, range: fn(&Gap) -> &Range<usize>| {
+            let run = changes.runs.get(changes.runs.partition_point(|run| range(run).end <= position));
+            run.map_or(0..0, |run| range(run).clone())
+        };
+        let shared = changes.old.words[index].intersection(&changes.new.words[target]).count();
+        changes.new.has_rival(&changes.old.words[index], shared, run_of(target, |run| &run.new), target)
+            || changes.old.has_rival(&changes.new.words[target], shared, run_of(index, |run| &run.old), index)
     }
 }
 
-fn has_blocks(block: &Value) -> bool {
-    Text::of(field(block, "content")).is_none()
+/// The gaps between those elements that stay in their places, and that `is_border` accepts.
+fn gaps(matches: &[ElementMatch], old_len: usize, is_border: &dyn Fn(usize, usize) -> bool) -> Vec<Gap> {
+    let mut gaps = Vec::new();
+    let (mut old_start, mut new_start) = (0, 0);
+    for (to, matched) in matches.iter().enumerate() {
+        if let ElementMatch::Kept(from) = *matched
+            && is_border(from, to)
+        {
+            gaps.push(Gap { old: old_start..from, new: new_start..to });
+            (old_start, new_start) = (from + 1, to + 1);
+        }
+    }
+    gaps.push(Gap { old: old_start..old_len, new: new_start..matches.len() });
+    gaps
 }
 
-fn passages(blocks: &[Value]) -> Vec<Passage> {
+/// What a side has changed, for finding ambiguous matches.
+struct Changes {
+    /// What lies between the unchanged elements.
+    runs: Vec<Gap>,
+    old: WordIndex,
+    new: WordIndex,
+    /// For each unchanged element of the base, whether an equal one that was added or removed could stand in for it.
+    has_twin: Vec<bool>,
+}
+
+impl Changes {
+    fn of(alignment: &Alignment<'_>) -> Self {
+        let Alignment { old, new, .. } = *alignment;
+        let runs = gaps(&alignment.matches, old.len(), &|from, to| old[from] == new[to]);
+        let mut has_twin = vec![false; old.len()];
+        for run in runs.iter().filter(|run| !run.old.is_empty() || !run.new.is_empty()) {
+            let changed = old[run.old.clone()].iter().chain(&new[run.new.clone()]);
+            let changed = BTreeSet::from_iter(changed.map(|element| element.digest()));
+            let is_repeated = |index: &usize| changed.contains(&old[*index].digest());
+            // Twins count only beside the run. Further away, other unchanged elements tell them apart.
+            let before = (0..run.old.start).rev().take_while(is_repeated);
+            for index in before.chain((run.old.end..old.len()).take_while(is_repeated)) {
+                has_twin[index] = true;
+            }
+        }
+        let old = WordIndex::of(old, runs.iter().map(|run| run.old.clone()));
+        let new = WordIndex::of(new, runs.iter().map(|run| run.new.clone()));
+        Changes { runs, old, new, has_twin }
+    }
+}
+
+/// The words of the changed elements of one list.
+struct WordIndex {
+    words: Vec<BTreeSet<String>>,
+    /// The indices of the elements that have each word, in order.
+    holders: BTreeMap<String, Vec<usize>>,
+}
+
+impl WordIndex {
+    fn of(list: &[Part], runs: impl Iterator<Item = Range<usize>>) -> Self {
+        let mut index = WordIndex { words: vec![BTreeSet::new(); list.len()], holders: BTreeMap::new() };
+        for position in runs.flatten() {
+            index.words[position] = words_of(&list[position]);
+            for word in &index.words[position] {
+                index.holders.entry(word.clone()).or_default().push(position);
+            }
+        }
+        index
+    }
+
+    /// Whether an element of a run, other than `own`, has at least `shared` of some words.
+    fn has_rival(&self, words: &BTreeSet<String>, shared: usize, run: Range<usize>, own: usize) -> bool {
+        if shared == 0 {
+            return run.len() > 1;
+        }
+        let in_run = |word: &String| {
+            let holders = self.holders.get(word).map_or(&[][..], Vec::as_slice);
+            &holders
+                [holders.partition_point(|it| *it < run.start)..holders.partition_point(|it| *it < run.end)]
+        };
+        // A rival cannot lack all of the rarest words, so only their holders are tried.
+        let mut holders = Vec::from_iter(words.iter().map(in_run));
+        holders.sort_by_key(|holders| holders.len());
+        let mut candidates = holders[..=words.len() - shared].iter().copied().flatten();
+        candidates.any(|other| *other != own && self.words[*other].intersection(words).count() >= shared)
+    }
+}
+
+fn words_of(element: &Part) -> BTreeSet<String> {
+    let text = element.readable().to_lowercase();
+    split_words(&text).into_iter().filter(|word| starts_alphanumeric(word)).map(str::to_owned).collect()
+}
+
+fn match_blocks(old: &[Part], new: &[Part]) -> Vec<ElementMatch> {
+    let (old_passages, new_passages) = (passages(old), passages(new));
+    let mut matches = match_passages(&old_passages, &new_passages, &[]);
+    let first = Alignment::of_matches(old, new, matches.clone());
+    let is_removed = |index: usize| first.targets.get(index) == Some(&None);
+    for (to, matched) in matches.iter_mut().enumerate() {
+        let (ElementMatch::Kept(from) | ElementMatch::Moved(from)) = *matched else { continue };
+        // A block that is rewritten beside a removed one may be a summary of both.
+        let adjoins_removal = is_removed(from + 1) || from.checked_sub(1).is_some_and(is_removed);
+        if adjoins_removal && new_passages[to].id.is_empty() {
+            let words = words_of(&old[from]);
+            if 2 * words.intersection(&words_of(&new[to])).count() < words.len() {
+                *matched = ElementMatch::New;
+            }
+        }
+    }
+    matches
+}
+
+fn passages(blocks: &[Part]) -> Vec<Passage> {
     let mut passages = Vec::new();
-    for block in blocks {
-        let text = readable(block);
+    for part in blocks {
+        let Some(block) = part.as_block() else { continue };
+        let head = block.head.to_value();
+        // A paragraph in a list is of another kind than one outside, so only equal words make it the same block.
+        let nodes = block.within.iter().map(|container| &container.head).chain([&head]);
+        let types =
+            Vec::from_iter(nodes.map(|node| field(node, "type").and_then(Value::as_str).unwrap_or("line")));
+        let text = part.readable();
         passages.push(Passage {
-            id: block_id(block).map(Value::to_string).unwrap_or_default(),
-            kind: node_type(block).unwrap_or_default().to_owned(),
-            form: block.to_string(),
+            id: block_id(&head).map(Value::to_string).unwrap_or_default(),
+            kind: types.join("/"),
+            form: part.digest().to_string(),
             content: (!text.trim().is_empty()).then(|| text.into()),
         });
     }

@@ -1,257 +1,393 @@
-//! Reviews the elements that a write has added, removed and moved in a list.
+//! Merges the elements that the two sides have added, removed and moved in a list.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
-use crdt::doc::Value;
-use crdt::internal::IdScope;
+use crdt::doc::ElementMatch;
 
 use super::alignment::{Alignment, Gap};
-use super::review::{Change, Review, Side};
-use super::tally::id_as_json;
-use super::text::node_type;
+use super::merge::{Merge, Outcome};
+use super::moves::Side;
+use super::page::{Cause, Expected, Insertions, Page};
+use super::shown::{Content, ListKind, Part, Shown};
+use super::tables::{self, Columns};
+use super::words::starts_alphanumeric;
+use super::{cuts, words};
 
 /// One list in the base, the write and the document.
 struct Lists<'v> {
-    base: &'v [Value],
-    written: &'v [Value],
-    current: &'v [Value],
-    ours: Alignment,
-    theirs: Alignment,
-    /// For the JSON of each element that others have added, the gaps in the base where they did so.
-    their_additions: BTreeMap<String, Vec<Range<usize>>>,
-    /// The records among those, by the JSON of their ids.
-    their_records: BTreeMap<String, &'v Value>,
-    id_scope: IdScope,
+    kind: ListKind,
+    base: &'v [Part],
+    ours: Alignment<'v>,
+    theirs: Alignment<'v>,
+    /// The records and blocks that others have added, by their ids.
+    their_ids: BTreeMap<String, &'v Part>,
+    /// Whether the write's moves within the list are left out.
+    stays_in_order: bool,
+    /// The pages of the elements of the base, and of those that the write adds, by their indices.
+    pages: BTreeMap<usize, Page>,
+    added_pages: BTreeMap<usize, Page>,
 }
 
 impl<'v> Lists<'v> {
-    fn new([base, written, current]: [&'v [Value]; 3], key: Option<&str>) -> Self {
-        let ours = Alignment::new(base, written, key);
-        let theirs = Alignment::new(base, current, key);
-        let mut their_additions: BTreeMap<String, Vec<Range<usize>>> = BTreeMap::new();
-        let id_scope = IdScope::of_lists(&[written, current]);
-        let mut their_records = BTreeMap::new();
-        for gap in theirs.gaps() {
-            for element in theirs.added(gap).into_iter().map(|index| &current[index]) {
-                their_additions.entry(element.to_string()).or_default().push(gap.old.clone());
-                their_records.extend(id_as_json(element, id_scope).map(|id| (id, element)));
-            }
-        }
-        Lists { base, written, current, ours, theirs, their_additions, their_records, id_scope }
+    fn new(kind: ListKind, base: &'v [Part], [ours, theirs]: [Alignment<'v>; 2]) -> Self {
+        let added = theirs.gaps().iter().flat_map(|gap| theirs.added(gap)).map(|index| &theirs.list()[index]);
+        let their_ids = added.filter_map(|element| Some((theirs.id(element)?, element))).collect();
+        let (pages, added_pages) = Default::default();
+        Lists { kind, base, ours, theirs, their_ids, stays_in_order: false, pages, added_pages }
     }
 
-    /// What the write has of an element of the base.
-    fn written(&self, index: usize) -> Option<&'v Value> {
-        self.ours.target(index).map(|target| &self.written[target])
+    fn versions(&self, index: usize) -> [Option<&'v Part>; 3] {
+        [Some(&self.base[index]), self.ours.version(index), self.theirs.version(index)]
     }
 
-    /// What the document has of it.
-    fn current(&self, index: usize) -> Option<&'v Value> {
-        self.theirs.target(index).map(|target| &self.current[target])
+    /// Whether an edit of one side may be meant for another element than the one that the other side continues.
+    fn is_edit_in_doubt(&self, index: usize) -> bool {
+        let [base, written, current] = self.versions(index);
+        written != current
+            && (written != base && self.theirs.is_ambiguous(index)
+                || current != base && self.ours.is_ambiguous(index))
     }
 
-    /// Whether each side has put something of its own in the place of an element.
-    fn is_replaced_twice(&self, index: usize) -> bool {
-        let [ours, theirs] =
-            [(&self.ours, self.written), (&self.theirs, self.current)].map(|(side, list)| {
-                BTreeSet::from_iter(side.replacements(index).into_iter().map(|added| list[added].to_string()))
-            });
-        !ours.is_subset(&theirs) && !theirs.is_subset(&ours)
+    /// Whether both sides have the elements that both have kept in the same order.
+    fn have_same_order(&self) -> bool {
+        let targets =
+            (0..self.base.len()).filter_map(|index| self.ours.target(index).zip(self.theirs.target(index)));
+        BTreeMap::from_iter(targets).values().is_sorted()
     }
 
-    /// Whether others have added an equal element in the same place. Each of theirs counts for one of ours.
-    fn take_addition(&mut self, element: &Value, gap: &Range<usize>) -> bool {
-        let Some(places) = self.their_additions.get_mut(&element.to_string()) else { return false };
-        let found = places.iter().position(|place| place.start <= gap.end && gap.start <= place.end);
-        found.map(|index| places.swap_remove(index)).is_some()
+    /// What others have added at the place of one of our gaps.
+    fn their_additions(&self, gap: &Gap) -> Vec<&'v Part> {
+        let added = self.theirs.gaps_at(&gap.old).iter().flat_map(|gap| self.theirs.added(gap));
+        added.map(|index| &self.theirs.list()[index]).collect()
     }
 }
 
-/// What becomes of the removal of an element.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Removal {
-    Stands,
-    /// Others have removed it too.
-    Repeated,
-    Conflicts,
+/// Whether new elements are in doubt because the other side's match of a changed neighbour is.
+fn is_place_in_doubt(base: &[Part], other: &Alignment<'_>, gap: &Gap) -> bool {
+    let mut neighbours = gap.old.start.checked_sub(1).into_iter().chain([gap.old.end]);
+    neighbours.any(|index| {
+        index < base.len() && other.version(index) != Some(&base[index]) && other.is_ambiguous(index)
+    })
 }
 
-impl Review<'_> {
-    /// Returns the written list with the changes that stay.
-    pub(super) fn list(&mut self, lists: [&[Value]; 3]) -> Value {
-        let mut lists = Lists::new(lists, self.key_field().as_deref());
-        if lists.ours.has_moves() && !self.takes_back_moves() {
-            self.check_order(&lists);
-        }
-        let mut rest = Vec::new();
-        for gap in lists.ours.gaps().to_vec() {
-            self.gap(&mut lists, &gap, &mut rest);
-            if gap.old.end < lists.base.len() {
-                rest.extend(self.element(&lists, gap.old.end));
-            }
-        }
-        Value::List(rest)
-    }
+fn as_list(elements: impl IntoIterator<Item = Part>) -> Option<Part> {
+    let elements = Vec::from_iter(elements);
+    (!elements.is_empty()).then(|| Shown::new(Content::List(elements, ListKind::Data)))
+}
 
-    /// A kind of document without moves reorders a list by copying some elements, and the copies lack what others have
-    /// done there. Which ones it copies is its own choice.
-    fn check_order(&mut self, lists: &Lists<'_>) {
-        for (index, element) in lists.base.iter().enumerate() {
-            let (written, current) = (lists.written(index), lists.current(index));
-            if written.is_none() || current == Some(element) {
-                continue;
-            }
-            let is_moved = lists.ours.target(index).and_then(|to| lists.ours.moved_from(to)).is_some();
-            let is_lost = match current {
-                // The write has not edited it, so the merge must have it just as the document does.
-                Some(current) if written == Some(element) && !self.reviews_lines() => {
-                    !self.merge_has_element(current)
-                }
-                // If the write has edited it in its place, that edit is the likelier cause.
-                _ if !is_moved && written != Some(element) => false,
-                _ => self.change(Side::Theirs, Some(element), current).is_suspect,
-            };
-            let is_misplaced = node_type(element).is_some()
-                && current.is_some_and(|current| self.has_left_words_behind(element, current));
-            if is_lost || is_misplaced {
-                self.take_back(&Change::reordering());
-                return;
-            }
-        }
-    }
-
-    /// Reviews an element of the base that the write has too.
-    fn element(&mut self, lists: &Lists<'_>, index: usize) -> Option<Value> {
-        let versions = [Some(&lists.base[index]), lists.written(index), lists.current(index)];
-        if let Some(written) = lists.written(index)
-            && lists.theirs.adds_beside(index)
-            && self.is_mixed_with_new_line(&lists.base[index], written)
+impl Merge<'_> {
+    pub(super) fn list(&mut self, [base, written, current]: [&[Part]; 3], kind: ListKind) -> Outcome {
+        let key = self.key_field();
+        let sides = [(written, 0), (current, 1)].map(|(list, side)| match kind {
+            ListKind::Cells => tables::align_cells(base, list, self.pass.columns[side].as_ref()),
+            _ => Alignment::new(base, list, kind, key.as_deref()),
+        });
+        if kind == ListKind::Lines
+            && let Some([base, written, current]) = cuts::cut(base, &sides)
         {
-            let change = self.change(Side::Ours, versions[0], versions[1]);
-            self.at_index(index, |review| review.refuse(&change, versions));
-            return versions[0].cloned();
+            let sides = [&written, &current].map(|list| Alignment::new(&base, list, kind, None));
+            let Outcome { kept, page } = self.elements(Lists::new(kind, &base, sides));
+            return Outcome { kept: kept.map(|pieces| cuts::rejoin(pieces.elements())), page };
         }
-        self.at_index(index, |review| review.value(versions))
+        if kind != ListKind::Rows {
+            return self.elements(Lists::new(kind, base, sides));
+        }
+        let columns = sides.each_ref().map(|rows| Columns::of(base, rows));
+        let outer = std::mem::replace(&mut self.pass.columns, columns);
+        let outcome = self.elements(Lists::new(kind, base, sides));
+        self.pass.columns = outer;
+        outcome
     }
 
-    /// In a single text, words at the edge of a line and a new line beside it compete for one place.
-    fn is_mixed_with_new_line(&self, line: &Value, changed: &Value) -> bool {
-        self.reviews_lines() && self.has_left_words_behind(line, changed)
+    fn elements(&mut self, mut lists: Lists<'_>) -> Outcome {
+        let moved = Vec::from_iter((0..lists.base.len()).filter(|index| lists.ours.has_moved(*index)));
+        let is_ordered = lists.kind != ListKind::Unordered;
+        if !moved.is_empty()
+            && is_ordered
+            && lists.have_same_order()
+            && moved.iter().all(|it| lists.theirs.target(*it).is_some())
+        {
+            // Others have made the same moves.
+            lists.stays_in_order = true;
+            self.take_back(None);
+        } else if is_ordered
+            && moved
+                .iter()
+                .any(|index| lists.theirs.has_moved(*index) || lists.theirs.target(*index).is_none())
+        {
+            self.refuse_moves();
+        }
+
+        let mut kept = Vec::new();
+        for gap in lists.ours.gaps().to_vec() {
+            self.gap(&mut lists, &gap, &mut kept);
+            if gap.old.end < lists.base.len() {
+                kept.extend(self.element(&mut lists, gap.old.end));
+            }
+        }
+        let mut page = self.page_of_list(&mut lists);
+        // A kind of document without moves reorders a list by copying elements, and which ones is its own choice.
+        page.causes.extend(moved.first().map(|_| Cause::Moves));
+        Outcome { kept: Some(Shown::new(Content::List(kept, lists.kind))), page }
     }
 
-    fn gap(&mut self, lists: &mut Lists<'_>, gap: &Gap, rest: &mut Vec<Value>) {
+    /// Merges an element of the base that the write has too, and returns what the write keeps of it.
+    fn element(&mut self, lists: &mut Lists<'_>, index: usize) -> Option<Part> {
+        let versions = lists.versions(index);
+        let outcome = self.below(&index.to_string(), versions[0], |merge| {
+            if lists.is_edit_in_doubt(index) {
+                merge.refuse_edit(lists, index)
+            } else {
+                merge.value(versions)
+            }
+        });
+        let is_moved = lists.ours.has_moved(index);
+        lists.pages.insert(index, if is_moved { outcome.page.because(Cause::Moves) } else { outcome.page });
+        outcome.kept
+    }
+
+    /// Taking back one element would not end the doubt if the write has only added its twin.
+    fn refuse_edit(&mut self, lists: &Lists<'_>, index: usize) -> Outcome {
+        let versions = lists.versions(index);
+        if versions[0] != versions[1] {
+            return self.refuse(versions);
+        }
+        Outcome { kept: versions[1].cloned(), page: Page::new(Expected::Nothing) }
+    }
+
+    /// Adds what the write keeps of one gap. New elements in the place of removed ones replace them, as a summary does, so
+    /// all of that is one change.
+    fn gap(&mut self, lists: &mut Lists<'_>, gap: &Gap, kept: &mut Vec<Part>) {
+        let is_column = lists.kind == ListKind::Cells;
         let mut removals = BTreeMap::new();
-        for index in gap.old.clone().filter(|index| lists.written(*index).is_none()) {
-            let change = self.change(Side::Ours, Some(&lists.base[index]), None);
-            removals.insert(index, (self.judge_removal(lists, index, &change), change));
+        for index in gap.old.clone().filter(|index| lists.ours.target(*index).is_none()) {
+            let versions = lists.versions(index);
+            let outcome = self.below(&index.to_string(), versions[0], |merge| merge.removal(versions));
+            removals.insert(index, outcome);
         }
-        let mut additions = BTreeMap::new();
-        for index in lists.ours.added(gap) {
-            additions.insert(index, self.change(Side::Ours, None, Some(&lists.written[index])));
+        let additions = self.additions(lists, gap, &removals);
+        let is_contested = removals.values().any(Option::is_none) || additions.is_none();
+        if is_column && is_contested {
+            self.refuse_moves();
+        }
+        let is_replacement = !removals.is_empty() && !lists.ours.added(gap).is_empty();
+        let is_refused = is_contested && is_replacement || is_column && self.is_refused(Cause::Moves);
+        if is_refused || additions.is_none() {
+            self.refuse_gap(lists, gap, &Vec::from_iter(removals.keys().copied()));
         }
 
-        // New elements in the place of removed ones replace them, as a summary does. That is one change.
-        let is_contested = removals.values().any(|(removal, _)| *removal == Removal::Conflicts)
-            || additions.values().any(|change| self.is_unwanted(change));
-        let is_refused = is_contested && !removals.is_empty() && !additions.is_empty();
-        if is_refused {
-            self.refuse_replacement(lists, &Vec::from_iter(removals.keys().copied()), gap);
-        }
-
+        let stays_in_order = lists.stays_in_order || self.is_refused(Cause::Moves);
         for index in gap.old.clone() {
-            let element = &lists.base[index];
-            match removals.get(&index) {
-                Some(_) if is_refused => rest.push(element.clone()),
-                Some((Removal::Stands, _)) => {}
-                Some((Removal::Repeated, change)) => {
-                    self.take_back(change);
-                    rest.push(element.clone());
+            let versions = lists.versions(index);
+            match removals.remove(&index) {
+                Some(_) if is_refused => kept.push(lists.base[index].clone()),
+                Some(Some(outcome)) => {
+                    kept.extend(outcome.kept);
+                    lists.pages.insert(
+                        index,
+                        if is_column { Page::of(None).because(Cause::Moves) } else { outcome.page },
+                    );
                 }
-                Some((Removal::Conflicts, change)) => {
-                    let versions = [Some(element), None, lists.current(index)];
-                    self.at_index(index, |review| review.refuse(change, versions));
-                    rest.push(element.clone());
+                Some(None) => {
+                    kept.extend(self.below(&index.to_string(), versions[0], |it| it.refuse(versions)).kept)
                 }
-                None if self.takes_back_moves() => {
-                    let versions = [Some(element), None, lists.current(index)];
-                    self.at_index(index, |review| review.refuse(&Change::reordering(), versions));
-                    rest.extend(self.element(lists, index));
+                None if stays_in_order => {
+                    if !lists.stays_in_order {
+                        self.below(&index.to_string(), versions[0], |merge| {
+                            merge.refuse([versions[0], None, versions[2]])
+                        });
+                    }
+                    kept.extend(self.element(lists, index));
                 }
                 None => {}
             }
         }
+        let mut additions = additions.filter(|_| !is_refused).unwrap_or_default();
         for index in gap.new.clone() {
-            if let Some(from) = lists.ours.moved_from(index).filter(|_| !self.takes_back_moves()) {
-                rest.extend(self.element(lists, from));
-            } else if let Some(change) = additions.get(&index).filter(|_| !is_refused) {
-                rest.extend(self.added(lists, index, &gap.old, change));
+            match lists.ours.matches()[index] {
+                ElementMatch::Moved(from) if !stays_in_order => kept.extend(self.element(lists, from)),
+                _ => kept.extend(additions.remove(&index)),
             }
         }
     }
 
-    fn refuse_replacement(&mut self, lists: &Lists<'_>, removed: &[usize], gap: &Gap) {
-        let first = removed.first().copied().unwrap_or_default();
-        let base = Value::List(removed.iter().map(|index| lists.base[*index].clone()).collect());
-        let written =
-            Value::List(lists.ours.added(gap).into_iter().map(|to| lists.written[to].clone()).collect());
-        let mut current = Vec::from_iter(removed.iter().filter_map(|index| lists.current(*index)).cloned());
-        if lists.current(first).is_none() {
-            current.extend(lists.theirs.replacements(first).into_iter().map(|to| lists.current[to].clone()));
-        }
-        let current = Value::List(current);
-        let change = self.change(Side::Ours, Some(&base), Some(&written));
-        self.at_index(first, |review| review.refuse(&change, [Some(&base), Some(&written), Some(&current)]));
-    }
-
-    fn judge_removal(&self, lists: &Lists<'_>, index: usize, ours: &Change) -> Removal {
-        let (element, current) = (&lists.base[index], lists.current(index));
-        let theirs = self.change(Side::Theirs, Some(element), current);
-        let is_conflict = match current {
-            None if !ours.is_move && lists.is_replaced_twice(index) => true,
-            // Both have deleted it, or both have moved it.
-            None if ours.is_move == theirs.is_move => {
-                let is_repeated = ours.is_suspect || self.is_unwanted(ours);
-                return if is_repeated { Removal::Repeated } else { Removal::Stands };
-            }
-            None => theirs.is_suspect,
-            Some(current) if current == element => false,
-            Some(current) => {
-                let is_misplaced =
-                    || node_type(element).is_some() && self.has_left_words_behind(element, current);
-                theirs.is_suspect || !ours.is_move || is_misplaced()
-            }
-        };
-        if is_conflict || self.is_unwanted(ours) { Removal::Conflicts } else { Removal::Stands }
-    }
-
-    /// Returns a new element, unless it is left out.
-    fn added(
+    /// The new elements of a gap that the write keeps, by their indices. Returns `None` for a conflict.
+    fn additions(
         &mut self,
         lists: &mut Lists<'_>,
-        index: usize,
-        gap: &Range<usize>,
-        change: &Change,
-    ) -> Option<Value> {
-        let element = &lists.written[index];
-        let may_repeat = change.is_suspect || !change.is_move || self.takes_back_moves();
-        if may_repeat && lists.take_addition(element, gap) {
-            self.take_back(change);
-            return None;
+        gap: &Gap,
+        removals: &BTreeMap<usize, Option<Outcome>>,
+    ) -> Option<BTreeMap<usize, Part>> {
+        let indices = lists.ours.added(gap);
+        let ours = Vec::from_iter(indices.iter().map(|index| &lists.ours.list()[*index]));
+        if ours.is_empty() {
+            return Some(BTreeMap::new());
         }
-        let namesake = id_as_json(element, lists.id_scope)
-            .and_then(|id| lists.their_records.get(&id))
-            .filter(|_| !change.is_move);
-        let mut neighbours = gap.start.checked_sub(1).into_iter().chain([gap.end]);
-        let takes_typing = neighbours.any(|index| {
-            let Some(line) = lists.base.get(index) else { return false };
-            lists.current(index).is_some_and(|current| self.is_mixed_with_new_line(line, current))
+        let theirs = lists.their_additions(gap);
+        let shared = BTreeSet::from_iter(theirs.iter().map(|element| element.digest()));
+        let is_data = matches!(lists.kind, ListKind::Data | ListKind::Unordered);
+        let is_repeated =
+            lists.kind != ListKind::Cells && theirs.windows(ours.len()).any(|window| window == ours);
+        if !is_repeated && lists.kind != ListKind::Unordered {
+            let is_replaced_twice = removals.keys().any(|index| lists.theirs.target(*index).is_none());
+            // Two new functions may both end with "}". Where other lines are shared, nobody knows the order of the rest.
+            let has_words =
+                |line: &Part| words::split_words(&line.readable()).into_iter().any(starts_alphanumeric);
+            let shares_line =
+                !is_data && ours.iter().any(|line| shared.contains(&line.digest()) && has_words(line));
+            let are_rivals =
+                !theirs.is_empty() && (is_replaced_twice || shares_line || lists.kind == ListKind::Cells);
+            if are_rivals || is_place_in_doubt(lists.base, &lists.theirs, gap) {
+                return None;
+            }
+        }
+
+        let mut kept = BTreeMap::new();
+        for (index, element) in indices.into_iter().zip(ours) {
+            // A new block has no place in the base, so the one that follows it stands for it.
+            let place = lists.base.get(gap.old.start).or(lists.base.last()).or(Some(element));
+            let outcome = self.below(&gap.old.start.to_string(), place, |merge| {
+                let is_blamed = merge.is_refused(merge.cause([None, Some(element), None]));
+                (!is_blamed || removals.is_empty()).then(|| merge.addition(Side::Ours, element))
+            })?;
+            let Some(rest) = outcome.kept else { continue };
+            let namesake = lists.ours.id(element).and_then(|id| lists.their_ids.get(&id).copied());
+            if is_repeated || namesake == Some(element) || is_data && shared.contains(&element.digest()) {
+                self.take_back(None);
+            } else if namesake.is_some() {
+                self.below(&gap.old.start.to_string(), place, |merge| {
+                    merge.refuse([None, Some(element), namesake])
+                });
+            } else {
+                kept.insert(index, rest);
+                lists
+                    .added_pages
+                    .insert(index, self.in_columns(lists.kind, Side::Ours, element, outcome.page));
+            }
+        }
+        Some(kept)
+    }
+
+    /// Adjusts the page of a new cell or row to the columns of its table.
+    fn in_columns(&self, kind: ListKind, side: Side, element: &Part, page: Page) -> Page {
+        let [ours, theirs] = self.pass.columns.each_ref().map(Option::as_ref);
+        let columns = if side == Side::Ours { [ours, theirs] } else { [theirs, ours] };
+        match kind {
+            ListKind::Cells if side == Side::Ours => Page { causes: vec![Cause::Moves], ..page },
+            ListKind::Rows => match tables::with_other_columns(element, columns) {
+                Some(expected) if side == Side::Ours => Page { expected, ..page },
+                Some(expected) => Page::new(expected).because(Cause::Moves),
+                None => page,
+            },
+            _ => page,
+        }
+    }
+
+    fn refuse_gap(&mut self, lists: &Lists<'_>, gap: &Gap, removed: &[usize]) {
+        let base = as_list(removed.iter().map(|index| lists.base[*index].clone()));
+        let written =
+            as_list(lists.ours.added(gap).into_iter().map(|index| lists.ours.list()[index].clone()));
+        if base.is_none() && written.is_none() {
+            return;
+        }
+        let edited = removed.iter().filter_map(|index| lists.theirs.version(*index));
+        let current = as_list(edited.chain(lists.their_additions(gap)).cloned());
+        let first = removed.first().copied().unwrap_or(gap.old.start);
+        let place = lists.base.get(first).or(lists.base.last());
+        self.below(&first.to_string(), place, |merge| {
+            merge.refuse([&base, &written, &current].map(Option::as_ref))
         });
-        if namesake.is_some() || takes_typing || self.is_unwanted(change) {
-            let versions = [None, Some(element), namesake.copied()];
-            self.at_index(gap.start, |review| review.refuse(change, versions));
-            return None;
+    }
+
+    /// The elements that neither side has moved or removed divide the list. Between two of them comes what others have put
+    /// there, and then what the write has.
+    fn page_of_list(&mut self, lists: &mut Lists<'_>) -> Page {
+        let mut page = ListPage::default();
+        let (mut our_next, mut their_next) = (0, 0);
+        let is_in_place =
+            |side: &Alignment<'_>, index| side.target(index).is_some() && !side.has_moved(index);
+        let fixed = Vec::from_iter(
+            (0..lists.base.len())
+                .filter(|it| is_in_place(&lists.ours, *it) && is_in_place(&lists.theirs, *it)),
+        );
+        let mut base_next = 0;
+        for next_fixed in fixed.into_iter().map(Some).chain([None]) {
+            let end = |side: &Alignment<'_>| {
+                next_fixed.and_then(|index| side.target(index)).unwrap_or(side.list().len())
+            };
+            let (our_end, their_end) = (end(&lists.ours), end(&lists.theirs));
+            let gap =
+                Gap { old: base_next..next_fixed.unwrap_or(lists.base.len()), new: their_next..their_end };
+            for index in gap.old.clone().filter(|index| lists.pages.get(index).is_some_and(Page::is_absent)) {
+                page.pages.extend(lists.pages.get(&index).cloned());
+            }
+
+            let start = page.present;
+            for index in their_next..their_end {
+                let element = &lists.theirs.list()[index];
+                match lists.theirs.matches()[index] {
+                    ElementMatch::New if is_place_in_doubt(lists.base, &lists.ours, &gap) => {
+                        page.add(Page::new(Expected::Nothing))
+                    }
+                    ElementMatch::New => {
+                        let added = self.below(&gap.old.start.to_string(), Some(element), |it| {
+                            it.addition(Side::Theirs, element)
+                        });
+                        page.add(self.in_columns(lists.kind, Side::Theirs, element, added.page));
+                    }
+                    ElementMatch::Moved(from) if !lists.ours.has_moved(from) => {
+                        page.add_if_present(lists.pages.get(&from))
+                    }
+                    _ => {}
+                }
+            }
+            let middle = page.present;
+            for index in our_next..our_end {
+                match lists.ours.matches()[index] {
+                    ElementMatch::New => page.add_if_present(lists.added_pages.get(&index)),
+                    ElementMatch::Moved(from) => page.add_if_present(lists.pages.get(&from)),
+                    _ => {}
+                }
+            }
+            page.insertions.extend(Insertions::new(start, [middle, page.present]));
+            let follows_neighbour = page.present == start && gap.old.is_empty();
+            if let Some(fixed) = next_fixed.and_then(|index| lists.pages.remove(&index)) {
+                page.add_fixed(fixed, follows_neighbour);
+            }
+            (base_next, our_next, their_next) = (gap.old.end + 1, our_end + 1, their_end + 1);
         }
-        Some(element.clone())
+        Page::new(Expected::List(page.pages, page.insertions))
+    }
+}
+
+#[derive(Default)]
+struct ListPage {
+    pages: Vec<Page>,
+    /// How many of them are not absent.
+    present: usize,
+    insertions: Vec<Insertions>,
+}
+
+impl ListPage {
+    fn add(&mut self, page: Page) {
+        self.present += usize::from(!page.is_absent());
+        self.pages.push(page);
+    }
+
+    fn add_if_present(&mut self, page: Option<&Page>) {
+        if let Some(page) = page.filter(|page| !page.is_absent()) {
+            self.add(page.clone());
+        }
+    }
+
+    /// The second piece of a line must not be joined to anything but the first.
+    fn add_fixed(&mut self, page: Page, follows_neighbour: bool) {
+        if !cuts::is_piece(&page) {
+            self.add(page);
+        } else if let Some(previous) = self.pages.last_mut().filter(|_| follows_neighbour) {
+            cuts::join_page(previous, &page);
+        } else {
+            self.add(Page { expected: Expected::Nothing, ..page });
+        }
     }
 }
