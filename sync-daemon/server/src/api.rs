@@ -71,7 +71,7 @@ use policy::Policy;
 pub(crate) use request::Request;
 use response::Response;
 use sync_daemon_services::internal::bases::Bases;
-use write::idempotency::IdempotencyKeys;
+use sync_daemon_services::internal::decision::idempotency::{IdempotencyKeys, expire_keys};
 
 /// Every route. Of two with the same method and path, the first one counts.
 fn routes() -> impl Iterator<Item = &'static Route> {
@@ -290,7 +290,7 @@ impl Api {
 
     /// Removes expired idempotency keys and bases from time to time. It never returns.
     pub(crate) async fn expire_records(&self) {
-        let keys = write::idempotency::expire_keys(self.services.documents.store(), &self.idempotency_keys);
+        let keys = expire_keys(self.services.documents.store(), &self.idempotency_keys);
         futures_util::future::join(keys, self.bases.expire()).await;
     }
 

@@ -1,11 +1,34 @@
 //! [`Decision`]: the steps around a write that the store decides.
 //!
-//! A caller [begins](Decision::begin) an attempt, checks its conditions in the document's lane, and edits the document
-//! under the [guard](Decision::guard). If the store refuses the edit, the caller begins again, so a condition is only
-//! ever reported as failed by a check. A result that writes nothing has to be [confirmed](Decision::confirm) instead.
+//! [`Decision::decide`] repeats them until a result stands. It [begins](Decision::begin) an attempt, in which the write
+//! checks its conditions in the document's lane, and edits the document under the [guard](Decision::guard). If the
+//! store refuses the edit, it begins again, so a condition is only ever reported as failed by a check. A result that
+//! writes nothing has to be [confirmed](Decision::confirm) instead.
+//!
+//! | module | job |
+//! |---|---|
+//! | `attempts` | the loop, and what it needs from a write |
+//! | [`task`], [`delete`], [`conditional`] | the three writes: a client's edit, a deletion, and an app's transaction |
+//! | [`intent`], [`etag`] | who writes to which document, and under which conditions |
+//! | [`edit`], [`base`] | describe a change and the version that it is made on, and apply it |
+//! | `job` | checks preconditions and quotas in the document's lane, and makes the edit there |
+//! | [`receipt`], [`refusal`] | what a write has done, or why it has not |
+//! | [`idempotency`] | remembers the receipts of requests that may arrive again |
+//! | [`linearizable`] | reads that the store decides |
 
+mod attempts;
+pub mod base;
 pub mod conditional;
+pub mod delete;
+pub mod edit;
+pub mod etag;
+pub mod idempotency;
+pub mod intent;
+mod job;
 pub mod linearizable;
+pub mod receipt;
+pub mod refusal;
+pub mod task;
 
 use std::time::Duration;
 

@@ -18,14 +18,16 @@ use sync_daemon_services::internal::auth::Denied;
 use sync_daemon_services::internal::command::{
     self, Command, CommandError, CommandOutcome, CommandReply, CommandRequest, MAX_DISKS, MAX_REQUEST_BYTES,
 };
+use sync_daemon_services::internal::decision::edit::Edit;
+use sync_daemon_services::internal::decision::refusal::Refusal;
 use sync_daemon_store::internal::error::PeerError;
 
 use super::docs::wait_time;
 use super::problem::{Problem, shorten};
 use super::response::{self, Response, text};
 use super::write::concern::{Concern, respond};
-use super::write::conditions::{Conditions, undecided};
-use super::write::{self, Edit, Write, writable_doc};
+use super::write::conditions::Conditions;
+use super::write::{self, Write, refused, writable_doc};
 use super::{Request, body};
 
 /// How many commands are remembered by their ids.
@@ -143,11 +145,8 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
         return Ok(respond(&CommandReply::new(CommandOutcome::Unknown)));
     };
     let result = if is_conditional {
-        documents
-            .store()
-            .await_decision(concern.patience(), execution)
-            .await
-            .ok_or_else(|| undecided(documents))?
+        let ended = documents.store().await_decision(concern.patience(), execution).await;
+        ended.ok_or_else(|| refused(Refusal::undecided(documents)))?
     } else {
         execution.await
     };

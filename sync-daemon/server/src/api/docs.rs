@@ -17,6 +17,7 @@ use sync_daemon_services::internal::bases::{Base, Bases, KeepError};
 use sync_daemon_services::internal::builtin;
 use sync_daemon_services::internal::content::deep::on_large_stack;
 use sync_daemon_services::internal::content::{json, native};
+use sync_daemon_services::internal::decision::etag::{ETag, Preconditions};
 use sync_daemon_services::internal::decision::linearizable::read_stored;
 use sync_daemon_services::internal::versions::View;
 use sync_daemon_store::internal::error::PeerError;
@@ -25,10 +26,10 @@ use sync_daemon_store::internal::version_token::VersionToken;
 use tokio::sync::oneshot;
 
 use super::Request;
-use super::etag::{ETag, Preconditions};
+use super::etag::{add_etag, preconditions};
 use super::problem::{Problem, QUARANTINED};
 use super::response::{self, Response, problem};
-use super::write::{Handled, over_quota, writable_doc};
+use super::write::{Handled, over_quota, refused, writable_doc};
 
 /// The path of the routes, which the name of the document follows.
 pub(super) const ROUTE: &str = "/v1/doc/";
@@ -63,7 +64,7 @@ pub(super) async fn get(request: Request) -> Handled {
         view: json_view(&request)?,
         path,
         keep_deleted: request.services().keep_deleted.applies_to(&doc),
-        preconditions: Preconditions::parse(request.headers()),
+        preconditions: preconditions(request.headers()),
         bases: (must_keep || may_write_back).then(|| request.bases().clone()),
         must_keep,
         doc: doc.clone(),
@@ -172,7 +173,7 @@ impl Read {
             if doc.kind() == Kind::DELETED {
                 return Ok(gone());
             }
-            self.preconditions.check_read(doc.version())?;
+            self.preconditions.check_read(doc.version()).map_err(refused)?;
             let etag = self.etag(doc.version());
             if self.is_cached(&etag) { Ok(not_modified(&etag)) } else { self.encode(doc, &etag) }
         };
@@ -209,7 +210,7 @@ impl Read {
             let _ = reply.send(gone());
             return Ok(version);
         }
-        self.preconditions.check_read(&version)?;
+        self.preconditions.check_read(&version).map_err(refused)?;
         let etag = self.etag(&version);
         if self.is_cached(&etag) {
             let _ = reply.send(not_modified(&etag));
@@ -233,7 +234,7 @@ impl Read {
             response::json(to_json(doc, self.view, &self.path)?, &BUDGET)
         };
         if response.status().is_success() {
-            etag.add_to(response.headers_mut());
+            add_etag(response.headers_mut(), etag);
             if let Some(bases) = &self.bases
                 && let Some(base) = bases.copy(&self.doc, doc, None)
             {
@@ -326,7 +327,7 @@ fn quarantined() -> Box<Response> {
 fn not_modified(etag: &ETag) -> Response {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NOT_MODIFIED;
-    etag.add_to(response.headers_mut());
+    add_etag(response.headers_mut(), etag);
     response
 }
 

@@ -15,6 +15,7 @@ use sync_daemon_engine::internal::store_handle::StoreHandle;
 use sync_daemon_engine::internal::wire::clients::Protocol;
 use sync_daemon_services::internal::auth::{Denied, Forwarded, Question};
 use sync_daemon_services::internal::bases::Bases;
+use sync_daemon_services::internal::decision::idempotency::IdempotencyKeys;
 use sync_daemon_store::internal::error::PeerError;
 
 use super::body::RequestBody;
@@ -24,7 +25,6 @@ use super::problem::Problem;
 use super::query::{self, decode_percent};
 use super::response::{self, Response, text};
 use super::router::Context;
-use super::write::idempotency::IdempotencyKeys;
 use super::{Api, Auth, Route, question};
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;

@@ -11,6 +11,7 @@ use sync_daemon_engine::internal::quota::Reservation;
 use sync_daemon_services::internal::auth::Denied;
 use sync_daemon_services::internal::content::deep::on_large_stack;
 use sync_daemon_services::internal::content::native;
+use sync_daemon_services::internal::decision::edit::Edit;
 use sync_daemon_services::internal::versions::{self, VersionError, VersionQuery};
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::platform;
@@ -19,11 +20,10 @@ use super::Auth::Token;
 use super::Method::{Delete, Get, Post};
 use super::Path::Prefix;
 use super::docs::{deletable_doc, readable_doc, view, wants_native};
-use super::etag::Preconditions;
 use super::problem::Problem;
 use super::response::{self, Response};
-use super::write::{Edit, Handled, Write, either, over_quota, writable_doc};
-use super::{Request, Route, body, route};
+use super::write::{Handled, Write, either, over_quota, refused, writable_doc};
+use super::{Request, Route, body, etag, route};
 use crate::services::Services;
 
 pub(super) const ONE: &str = "/v1/version/";
@@ -69,13 +69,14 @@ async fn create(mut request: Request) -> Handled {
     let Services { documents, versions, .. } = request.services();
     let subject = request.granted().ok().and_then(Granted::subject);
     // Taking a snapshot is expensive, so these checks come first, and the request counts whatever its result.
-    let preconditions = Preconditions::parse(request.headers());
+    let preconditions = etag::preconditions(request.headers());
     // During an outage, saving the version fails below.
     let _ = documents.try_refresh(&doc).await;
-    preconditions.check_read(&versions.present(&doc).await.map_err(Problem::from)?)?;
+    let present = versions.present(&doc).await.map_err(Problem::from)?;
+    preconditions.check_read(&present).map_err(refused)?;
     documents.quotas().admit_edit(subject, &doc).map_err(|exceeded| over_quota(&exceeded))?;
     let admit = |state: &VersionVector, bytes: u64| {
-        preconditions.check_read(state).map_err(|refusal| Refused(refusal.into()))?;
+        preconditions.check_read(state).map_err(|refusal| Refused(refused(refusal)))?;
         let mut reservation = Reservation::new(documents.quotas().clone(), subject.cloned(), doc.clone());
         reservation
             .add(usize::try_from(bytes).unwrap_or(usize::MAX))
@@ -152,7 +153,7 @@ async fn begin_restore(
     id: &str,
 ) -> Result<(Edit, versions::Undo), Box<Response>> {
     let subject = request.granted().ok().and_then(Granted::subject);
-    write.check_early().await?;
+    write.intent().check_early().await.map_err(refused)?;
     request.services().versions.present(write.doc()).await.map_err(Problem::from)?;
     write.admit()?;
     let (pending, undo) = request

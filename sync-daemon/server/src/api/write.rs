@@ -1,16 +1,15 @@
 //! `PUT`, `PATCH` and `POST /v1/doc/NAME`, `PUT /v1/initial/NAME`, and the steps that all writes share.
+//! They parse and answer; `decision` in the services makes the write.
 //!
 //! | module | job |
 //! |---|---|
 //! | [`pipeline`] | checks a request's rights and parameters, and runs the other steps |
 //! | [`conditions`] | reads preconditions and fencing numbers |
-//! | [`base`] | finds the version that the writer has read |
-//! | [`task`] | repeats a job until the store has decided it |
-//! | [`edit`] | describes a change, and applies it |
-//! | [`job`] | checks preconditions and quotas in the document's lane, and makes the edit there |
-//! | [`idempotency`] | remembers the results of requests that have an `Idempotency-Key` |
+//! | [`base`] | reads which version the writer has read |
+//! | [`idempotency`] | reads the `Idempotency-Key`, and what a retry has to repeat |
 //! | [`concern`] | waits for disks |
 //! | [`answer`] | builds the response |
+//! | [`refusal`] | gives each refusal its status |
 //! | [`delete`] | `DELETE /v1/doc/NAME` |
 
 mod answer;
@@ -18,12 +17,10 @@ mod base;
 pub(super) mod concern;
 pub(super) mod conditions;
 mod delete;
-mod edit;
-pub(crate) mod idempotency;
-mod job;
+mod idempotency;
 mod pipeline;
+mod refusal;
 mod reuse;
-mod task;
 
 use std::time::Duration;
 
@@ -35,6 +32,8 @@ use hyper::header::HeaderValue;
 use sync_daemon_services::internal::command::MAX_REQUEST_BYTES;
 use sync_daemon_services::internal::content::json::{JsonEdit, JsonError, JsonOptions};
 use sync_daemon_services::internal::content::native::kind_for;
+use sync_daemon_services::internal::decision::edit::{Edit, is_large, offload_if};
+use sync_daemon_services::internal::decision::idempotency::digest;
 use sync_daemon_store::internal::storage::kind_name;
 
 use super::Auth::Token;
@@ -44,8 +43,8 @@ use super::docs::JsonView;
 use super::problem::Problem;
 use super::response::{BINARY, JSON, Response};
 use super::{Request, Route, body, docs, route};
-pub(super) use edit::Edit;
-pub(super) use pipeline::{Write, over_quota, writable_doc};
+pub(super) use pipeline::{Write, writable_doc};
+pub(super) use refusal::{over_quota, refused};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed()).taking(&[
@@ -171,33 +170,34 @@ async fn post(mut request: Request) -> Handled {
     let update = request.body(MAX_TRANSFER, &mut permit).await?;
     let is_keyed = write.has_key();
     let build = move || {
-        let digest = is_keyed.then(|| idempotency::digest([&update[..]]));
+        let digest = is_keyed.then(|| digest([&update[..]]));
         Edit::native(update).with_digest(digest)
     };
-    let edit = edit::offload_if(edit::is_large(permit.held()), build).await?;
+    let edit = offload_if(is_large(permit.held()), build).await.map_err(Problem::from)?;
     Ok(write.run(edit.creating(Some(kind)).holding(permit)).await?.respond())
 }
 
 async fn write_json(mut request: Request, write: Write, parse: Parse, creates: Option<Kind>) -> Handled {
     let (options, mut permit) = (json_options(&request)?.for_document(write.doc()), body::WRITES.permit());
     let text = request.body(MAX_REQUEST_BYTES, &mut permit).await?;
-    let found = base::find(&request, &write).await;
+    let found = base::find(&request, write.intent()).await;
     let (is_keyed, has_base) = (write.has_key(), base::requested(&request).is_some());
     let base = match found {
         Ok(base) => base,
         // The base may have expired after the request was carried out.
         Err(refusal) => {
-            let identity =
-                edit::offload_if(edit::is_large(text.len()), move || base::identity(&text)).await?;
+            let identity = offload_if(is_large(text.len()), move || base::identity(&text)).await;
+            let identity = identity.map_err(Problem::from)?;
             return Ok(write.replay_or(&identity, refusal).await?.respond());
         }
     };
     let build = move || {
         let identity = has_base.then(|| base::identity(&text));
-        let digest = is_keyed.then(|| idempotency::digest([identity.as_deref().unwrap_or(&text)]));
+        let digest = is_keyed.then(|| digest([identity.as_deref().unwrap_or(&text)]));
         parse(&text).map(|json| Edit::json(json, options).on(base).with_digest(digest))
     };
-    let edit = edit::offload_if(edit::is_large(permit.held()), build).await?.map_err(Problem::from)?;
+    let parsed = offload_if(is_large(permit.held()), build).await.map_err(Problem::from)?;
+    let edit = parsed.map_err(Problem::from)?;
     Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
 }
 

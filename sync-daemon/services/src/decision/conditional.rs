@@ -12,6 +12,8 @@ use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::platform;
 use tokio::sync::oneshot;
 
+use super::attempts::{Attempt, Tried, Write};
+use super::refusal::Cause;
 use super::{Basis, Decision};
 use crate::decision::linearizable::read_stored;
 
@@ -52,52 +54,60 @@ pub async fn transact_if<R: Send + 'static>(
     condition: &Condition,
     edit: impl Fn(&mut Tx<'_>) -> R + Send + Sync + 'static,
 ) -> Result<Written<R>, PeerError> {
-    let (mut decision, edit) =
-        (Decision::new(documents, doc, true, condition.fence.clone(), PATIENCE), Arc::new(edit));
-    let decide = async {
-        loop {
-            decision.begin().await?;
-            let (id, wanted, edit) = (doc.clone(), condition.version.clone(), Arc::clone(&edit));
-            let (guard, (answer, written)) =
-                (decision.guard().cloned().unwrap_or_default(), oneshot::channel());
-            let edit = move |doc: &mut AnyDoc| {
-                let run = |doc: &mut Doc| {
-                    doc.try_transact(platform::wall_clock_ms(), |tx| Ok::<_, ()>(edit(tx))).ok()
-                };
-                let value = doc.as_doc_mut().and_then(run);
-                (
-                    value.map(|value| Written { value, version: doc.version().clone() }),
-                    Publish::If(Box::new(guard)),
-                )
+    let decision = Decision::new(documents, doc, true, condition.fence.clone(), PATIENCE);
+    let mut transaction = Transaction { doc, condition, edit: Arc::new(edit) };
+    let decided = documents.store().await_decision(PATIENCE, decision.decide(&mut transaction)).await;
+    decided.unwrap_or_else(|| Err(documents.store().no_answer()))
+}
+
+struct Transaction<'a, F> {
+    doc: &'a DocId,
+    condition: &'a Condition,
+    edit: Arc<F>,
+}
+
+impl<R: Send + 'static, F: Fn(&mut Tx<'_>) -> R + Send + Sync + 'static> Write for Transaction<'_, F> {
+    type Output = Written<R>;
+    type Error = PeerError;
+
+    /// The document has another version or cannot be opened, and more edits change neither.
+    fn cause(_: &PeerError) -> Cause {
+        Cause::Lasting
+    }
+
+    async fn attempt(&mut self, decision: &Decision) -> Tried<Written<R>, PeerError> {
+        let (id, wanted, edit) = (self.doc.clone(), self.condition.version.clone(), Arc::clone(&self.edit));
+        let guard = decision.guard().cloned().unwrap_or_default();
+        let (answer, written) = oneshot::channel();
+        let edit = move |doc: &mut AnyDoc| {
+            let run =
+                |doc: &mut Doc| doc.try_transact(platform::wall_clock_ms(), |tx| Ok::<_, ()>(edit(tx))).ok();
+            let value = doc.as_doc_mut().and_then(run);
+            let written = value.map(|value| Written { value, version: doc.version().clone() });
+            (written, Publish::If(Box::new(guard)))
+        };
+        let begin = move |driver: &mut Driver, now| {
+            let basis = Basis::of(driver, &id);
+            let is_deleted = driver.node.kind(&id) == Some(Kind::DELETED);
+            let begun = match wanted {
+                Some(wanted) if wanted != *basis.version() && !is_deleted => Err(PeerError::OtherVersion),
+                _ => driver.edit(now, &id, Kind::DOC, edit, answer).map_err(PeerError::Open),
             };
-            let begin = move |driver: &mut Driver, now| {
-                let basis = Basis::of(driver, &id);
-                let is_deleted = driver.node.kind(&id) == Some(Kind::DELETED);
-                let begun = match wanted {
-                    Some(wanted) if wanted != *basis.version() && !is_deleted => Err(PeerError::OtherVersion),
-                    _ => driver.edit(now, &id, Kind::DOC, edit, answer).map_err(PeerError::Open),
-                };
-                (basis, begun)
-            };
-            let (basis, begun) = documents.with_doc(doc, begin).await?;
-            if let Err(refusal) = begun {
-                decision.confirm_lasting(basis.version()).await?;
-                return Err(refusal);
-            }
-            let written = match written.await.map_err(|_| PeerError::Stopped)? {
-                Err(PeerError::Conflict | PeerError::Fenced) => continue,
-                written => written?.ok_or(PeerError::OtherKind)?,
-            };
-            if written.version != *basis.version() || decision.confirm(&basis).await? {
-                return Ok(written);
-            }
+            (basis, begun)
+        };
+        let (basis, begun) = decision.documents().with_doc(self.doc, begin).await?;
+        if let Err(refusal) = begun {
+            return Ok((Attempt::Refused(refusal), basis));
         }
-    };
-    documents
-        .store()
-        .await_decision(PATIENCE, decide)
-        .await
-        .unwrap_or_else(|| Err(documents.store().no_answer()))
+        let attempt = match written.await.map_err(|_| PeerError::Stopped)? {
+            Ok(Some(written)) if written.version == *basis.version() => Attempt::Unchanged(written),
+            Ok(Some(written)) => Attempt::Changed(written),
+            Ok(None) => return Err(PeerError::OtherKind),
+            Err(PeerError::Conflict | PeerError::Fenced) => Attempt::Revoked,
+            Err(error) => return Err(error),
+        };
+        Ok((attempt, basis))
+    }
 }
 
 /// Like [`read`](Documents::read), but `read` sees only durable edits, and all that were durable when this was called,

@@ -1,17 +1,16 @@
 //! [`Conditions`]: what a write requires of its document and of a lease.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::DocId;
 use hyper::StatusCode;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_services::internal::decision::Decision;
+use sync_daemon_services::internal::decision::etag::Preconditions;
+use sync_daemon_services::internal::decision::intent::Intent;
 
-use crate::api::Request;
-use crate::api::docs::not_yet;
-use crate::api::etag::Preconditions;
 use crate::api::problem::Problem;
-use crate::api::response::Response;
+use crate::api::response::{self, Response};
+use crate::api::{Request, etag};
 
 /// The precondition headers of a request, and its `?lease=` and `?fence=`.
 #[derive(Clone, Debug)]
@@ -22,26 +21,23 @@ pub(in crate::api) struct Conditions {
 
 impl Conditions {
     pub(in crate::api) fn parse(request: &Request) -> Result<Self, Box<Response>> {
-        Ok(Conditions { preconditions: Preconditions::parse(request.headers()), fence: fence(request)? })
+        Ok(Conditions { preconditions: etag::preconditions(request.headers()), fence: fence(request)? })
     }
 
     pub(in crate::api) fn is_empty(&self) -> bool {
         self.preconditions.is_empty() && self.fence.is_none()
     }
 
-    pub(super) fn preconditions(&self) -> &Preconditions {
-        &self.preconditions
-    }
-
-    /// How a write with these conditions is decided. `has_tests` says whether its edit has conditions of its own.
-    pub(super) fn decision(
-        &self,
-        documents: &Documents,
-        doc: &DocId,
-        has_tests: bool,
+    /// The client's write to `doc` under these conditions.
+    pub(super) fn into_intent(
+        self,
+        request: &Request,
+        doc: DocId,
         wait: Duration,
-    ) -> Decision {
-        Decision::new(documents, doc, has_tests || !self.preconditions.is_empty(), self.fence.clone(), wait)
+    ) -> Result<Arc<Intent>, Box<Response>> {
+        let granted = request.granted().map_err(response::unauthorized)?.clone();
+        let documents = request.documents().clone();
+        Ok(Arc::new(Intent::new(documents, doc, granted, self.preconditions, self.fence, wait)))
     }
 }
 
@@ -65,11 +61,4 @@ fn fence(request: &Request) -> Result<Option<(String, u64)>, Box<Response>> {
         return Err(Problem::new(StatusCode::CONFLICT, "no_store", detail).into());
     }
     Ok(Some((name.to_string(), fence)))
-}
-
-/// The answer to a write that the database has not decided in time.
-pub(in crate::api) fn undecided(documents: &Documents) -> Box<Response> {
-    let cause = documents.store().outage().map(|reason| format!(" ({reason})")).unwrap_or_default();
-    let detail = format!("the database has not decided in time{cause}; the write may or may not be made");
-    not_yet("outcome_unknown", &detail)
 }

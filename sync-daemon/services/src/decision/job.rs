@@ -4,31 +4,28 @@
 //! of an existing document needs only that turn. A new document is first built outside the lane, so that a refused
 //! edit leaves nothing behind.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::internal::{LARGE_VALUE, MAX_FREEING_DELTA};
-use crdt::sync::{DocId, Document, Kind, Millis, OpenError};
+use crdt::sync::{Document, Kind, Millis, OpenError};
 use crdt::{ReplicaId, Replicated, VersionVector};
-use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_engine::internal::documents::loading::{self, Loading};
 use sync_daemon_engine::internal::lane::driver::{Driver, Publish};
-use sync_daemon_engine::internal::quota::{Exceeded, Limit, Quotas, Reservation};
-use sync_daemon_services::internal::content::native::{Doubts, Rules, kind_for};
-use sync_daemon_services::internal::decision::Basis;
+use sync_daemon_engine::internal::quota::{Exceeded, Limit, Reservation};
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::storage::Guard;
 use tokio::sync::oneshot;
 
-use super::answer::Receipt;
-use super::edit::{Author, Edit, offload_if};
+use super::Basis;
+use super::attempts::Attempt;
+use super::edit::{Edit, offload_if};
 use super::idempotency::Recorder;
-use super::over_quota;
-use super::pipeline::out_of_room;
-use crate::api::docs;
-use crate::api::etag::Preconditions;
-use crate::api::problem::Problem;
-use crate::api::response::Response;
+use super::intent::Intent;
+use super::receipt::Receipt;
+use super::refusal::Refusal;
+use crate::content::native::{Doubts, Rules, kind_for};
 
 /// How long a write with a condition waits for other daemons to provide its document.
 const MAX_CATCH_UP: Duration = Duration::from_secs(10);
@@ -37,10 +34,8 @@ const ALONE_AFTER: Millis = 30_000;
 
 /// An edit on its way to a document.
 pub(super) struct Job {
-    doc: DocId,
+    intent: Arc<Intent>,
     edit: Edit,
-    preconditions: Preconditions,
-    author: Author,
     reservation: Reservation,
     /// The quota that is full, so that the edit is made only if it frees room.
     lacks_room: Option<Exceeded>,
@@ -56,14 +51,6 @@ pub(super) struct Job {
     built: Option<AnyDoc>,
 }
 
-/// How one attempt at a job has ended.
-pub(super) enum Attempt {
-    Done(Receipt),
-    Refused(Box<Response>),
-    /// The store has refused the edit, which was taken back.
-    Revoked,
-}
-
 /// What a job has to do next.
 enum Step {
     /// Other daemons may have more of the document.
@@ -77,33 +64,25 @@ enum Step {
 enum Turn {
     CatchUp(Box<Job>, Loading),
     Build(Box<Job>, Kind, Rules, ReplicaId),
-    Refused(Box<Job>, Box<Response>),
+    Refused(Box<Job>, Refusal),
     Editing(Editing),
 }
 
 /// An edit that has begun.
 struct Editing {
     /// Its result, which only counts if the lane accepts the edit.
-    receipt: oneshot::Receiver<(Result<Receipt, Problem>, Box<Job>)>,
+    receipt: oneshot::Receiver<(Result<Receipt, Refusal>, Box<Job>)>,
     accepted: oneshot::Receiver<Result<(), PeerError>>,
 }
 
 impl Job {
-    pub(super) fn new(
-        doc: DocId,
-        edit: Edit,
-        preconditions: Preconditions,
-        author: Author,
-        quotas: Quotas,
-        is_counted: bool,
-    ) -> Box<Self> {
+    pub(super) fn new(intent: Arc<Intent>, edit: Edit, is_counted: bool) -> Box<Self> {
         let (recorder, built) = (None, None);
-        let reservation = Reservation::new(quotas, author.identity.subject.clone(), doc.clone());
+        let (quotas, subject) = (intent.documents().quotas().clone(), intent.granted().subject().cloned());
+        let reservation = Reservation::new(quotas, subject, intent.doc().clone());
         Box::new(Job {
-            doc,
+            intent,
             edit,
-            preconditions,
-            author,
             reservation,
             lacks_room: None,
             is_counted,
@@ -124,22 +103,23 @@ impl Job {
     /// Tries to make the edit. Returns the job for another attempt, and the state that the document had before.
     pub(super) async fn attempt(
         mut self: Box<Self>,
-        documents: &Documents,
         guard: Option<Guard>,
-    ) -> Result<(Box<Self>, Attempt, Basis), Problem> {
+    ) -> Result<(Box<Self>, Attempt<Receipt>, Basis), Refusal> {
         self.guard = guard;
-        let doc = self.doc.clone();
+        let intent = Arc::clone(&self.intent);
+        let (documents, doc) = (intent.documents(), intent.doc());
         loop {
-            let turn = documents
-                .with_doc(&doc, move |driver, now| (Basis::of(driver, &self.doc), self.turn(driver, now)));
+            let turn = documents.with_doc(doc, move |driver, now| {
+                (Basis::of(driver, self.intent.doc()), self.turn(driver, now))
+            });
             let (basis, turn) = turn.await?;
             let (job, attempt) = match turn.map_err(PeerError::Open)? {
                 Turn::Editing(editing) => editing.finish().await?,
                 Turn::Refused(job, refusal) => (job, Some(Attempt::Refused(refusal))),
                 Turn::CatchUp(mut job, loading) => {
-                    let kind = job.edit.creates().unwrap_or_else(|| kind_for(&doc));
+                    let kind = job.edit.creates().unwrap_or_else(|| kind_for(doc));
                     let patience = if job.has_condition() { MAX_CATCH_UP } else { loading::SEARCH };
-                    let _ = tokio::time::timeout(patience, loading.wait(documents, &doc, kind)).await;
+                    let _ = tokio::time::timeout(patience, loading.wait(documents, doc, kind)).await;
                     job.has_caught_up = true;
                     (job, None)
                 }
@@ -153,7 +133,7 @@ impl Job {
                 }
             };
             self = job;
-            if self.doubts.settle(documents, &doc, &self.author.identity).await {
+            if self.doubts.settle(documents, doc, &intent.identity()).await {
                 self.reservation.clear();
             } else if let Some(attempt) = attempt {
                 return Ok((self, attempt, basis));
@@ -163,14 +143,14 @@ impl Job {
 
     /// Ends a job whose last attempt stands.
     pub(super) async fn finish(self: Box<Self>) {
-        self.edit.finish().await;
+        self.edit.finish(&self.intent).await;
     }
 
     fn turn(mut self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Turn, OpenError> {
         Ok(match self.next_step(driver, now) {
             Ok(Step::CatchUp(loading)) => Turn::CatchUp(self, loading),
             Ok(Step::Build(kind, rules)) => {
-                let author = driver.node.author_of(&self.doc);
+                let author = driver.node.author_of(self.intent.doc());
                 Turn::Build(self, kind, rules, author)
             }
             Ok(Step::Edit(kind, rules)) => Turn::Editing(self.begin(driver, now, kind, rules)?),
@@ -178,28 +158,29 @@ impl Job {
         })
     }
 
-    fn next_step(&mut self, driver: &mut Driver, now: Millis) -> Result<Step, Box<Response>> {
-        let found = driver.node.kind(&self.doc);
+    fn next_step(&mut self, driver: &mut Driver, now: Millis) -> Result<Step, Refusal> {
+        let doc = self.intent.doc();
+        let found = driver.node.kind(doc);
         if found == Some(Kind::DELETED) {
-            return Err(Box::new(docs::gone()));
-        } else if driver.is_lost(&self.doc) {
-            return Err(Problem::from(PeerError::Open(OpenError::Lost)).into());
+            return Err(Refusal::Deleted);
+        } else if driver.is_lost(doc) {
+            return Err(PeerError::Open(OpenError::Lost).into());
         }
         match self.loading(driver, now) {
             Some(loading) if !self.has_caught_up => return Ok(Step::CatchUp(loading)),
-            Some(Loading::Missing) if self.has_condition() && loading::is_awaited(driver, &self.doc) => {
-                return Err(catching_up());
+            Some(Loading::Missing) if self.has_condition() && loading::is_awaited(driver, doc) => {
+                return Err(Refusal::CatchingUp);
             }
             _ => {}
         }
         let nothing = VersionVector::new();
-        let version = driver.node.version(&self.doc).unwrap_or(&nothing);
+        let version = driver.node.version(doc).unwrap_or(&nothing);
         let kind =
             if version.is_empty() { self.edit.creates().map(|kind| found.unwrap_or(kind)) } else { found };
-        let kind = kind.ok_or_else(docs::not_found)?;
-        self.preconditions.check_write(version)?;
+        let kind = kind.ok_or(Refusal::NotFound)?;
+        self.intent.preconditions().check_write(version)?;
         let rules = if self.edit.update().is_some() {
-            Rules::of(driver, &self.doc, kind, &self.author.identity, &self.doubts)
+            Rules::of(driver, doc, kind, &self.intent.identity(), &self.doubts)
         } else {
             Rules::trusted()
         };
@@ -209,10 +190,10 @@ impl Job {
         let bytes = self.edit.bytes();
         let admitted =
             if self.is_counted { self.reservation.add(bytes) } else { self.reservation.admit(bytes) };
-        let may_free = kind == Kind::DOC && bytes <= MAX_FREEING_DELTA && driver.node.is_bulky(&self.doc);
+        let may_free = kind == Kind::DOC && bytes <= MAX_FREEING_DELTA && driver.node.is_bulky(doc);
         self.lacks_room = match admitted {
             Err(exceeded) if exceeded.limit != Limit::Bytes || !may_free => {
-                return Err(over_quota(&exceeded));
+                return Err(Refusal::OverQuota(exceeded));
             }
             admitted => admitted.err(),
         };
@@ -222,10 +203,10 @@ impl Job {
 
     /// What to wait for before the daemon relies on its own copy of the document, or on having none.
     fn loading(&self, driver: &Driver, now: Millis) -> Option<Loading> {
-        let found = Loading::in_lane(driver, &self.doc)?;
+        let found = Loading::in_lane(driver, self.intent.doc())?;
         let expects_link = now.saturating_sub(driver.node.last_daemon_loss().unwrap_or(0)) < ALONE_AFTER;
         let waits = if self.has_condition() {
-            expects_link || loading::is_awaited(driver, &self.doc)
+            expects_link || loading::is_awaited(driver, self.intent.doc())
         } else {
             // The edit merges with whatever arrives later, so it waits only where it would without a link.
             expects_link && found == Loading::Missing
@@ -234,14 +215,14 @@ impl Job {
     }
 
     fn has_condition(&self) -> bool {
-        self.guard.is_some() || !self.preconditions.is_empty() || self.edit.has_tests()
+        self.guard.is_some() || !self.intent.preconditions().is_empty() || self.edit.has_tests()
     }
 
     /// Applies the edit to a new document. The attempt ends here if that fails, or if the document stays empty.
-    fn build(mut self: Box<Self>, mut doc: AnyDoc, rules: &Rules) -> (Box<Self>, Option<Attempt>) {
-        let attempt = match self.edit.apply(&self.doc, &mut doc, &self.author, rules, &mut self.reservation) {
-            Err(problem) => Some(Attempt::Refused(problem.into())),
-            Ok(()) if doc.version().is_empty() => Some(Attempt::Done(Receipt::nothing())),
+    fn build(mut self: Box<Self>, mut doc: AnyDoc, rules: &Rules) -> (Box<Self>, Option<Attempt<Receipt>>) {
+        let attempt = match self.edit.apply(&self.intent, &mut doc, rules, &mut self.reservation) {
+            Err(refusal) => Some(Attempt::Refused(refusal)),
+            Ok(()) if doc.version().is_empty() => Some(Attempt::Unchanged(Receipt::nothing())),
             Ok(()) => {
                 self.built = Some(doc);
                 None
@@ -258,7 +239,7 @@ impl Job {
         rules: Rules,
     ) -> Result<Editing, OpenError> {
         let (id, (reply, receipt), (answer, accepted)) =
-            (self.doc.clone(), oneshot::channel(), oneshot::channel());
+            (self.intent.doc().clone(), oneshot::channel(), oneshot::channel());
         // Someone else may have created the document while this one was being built.
         let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
         let is_new = built.is_some();
@@ -276,10 +257,7 @@ impl Job {
                 }
                 None => self.apply(doc, &rules),
             };
-            let receipt = applied.map(|()| {
-                let receipt = Receipt::of(doc, &before, self.edit.update());
-                receipt.tagged(self.edit.etag()).without(self.edit.conflicts())
-            });
+            let receipt = applied.map(|()| self.edit.receipt(doc, &before));
             let publish = match &receipt {
                 Ok(receipt) if receipt.is_changed() => {
                     self.reservation.keep();
@@ -298,17 +276,17 @@ impl Job {
     }
 
     /// Applies the edit. Without room, it is first tried on a copy.
-    fn apply(&mut self, doc: &mut AnyDoc, rules: &Rules) -> Result<(), Problem> {
+    fn apply(&mut self, doc: &mut AnyDoc, rules: &Rules) -> Result<(), Refusal> {
         if let Some(exceeded) = &self.lacks_room {
-            let original = doc.as_doc().ok_or_else(|| out_of_room(exceeded))?;
+            let original = doc.as_doc().ok_or_else(|| Refusal::OverQuota(exceeded.clone()))?;
             let mut trial = AnyDoc::Doc(original.fork(original.author()));
-            self.edit.apply(&self.doc, &mut trial, &self.author, rules, &mut self.reservation)?;
+            self.edit.apply(&self.intent, &mut trial, rules, &mut self.reservation)?;
             let delta = trial.delta_since(doc.version());
             if delta.body.len() > MAX_FREEING_DELTA || doc.freed_bytes(&delta) < LARGE_VALUE {
-                return Err(out_of_room(exceeded));
+                return Err(Refusal::OverQuota(exceeded.clone()));
             }
         }
-        self.edit.apply(&self.doc, doc, &self.author, rules, &mut self.reservation)
+        self.edit.apply(&self.intent, doc, rules, &mut self.reservation)
     }
 
     fn publish(&self, receipt: &Receipt) -> Publish {
@@ -320,26 +298,24 @@ impl Job {
 }
 
 impl Editing {
-    async fn finish(self) -> Result<(Box<Job>, Option<Attempt>), Problem> {
+    async fn finish(self) -> Result<(Box<Job>, Option<Attempt<Receipt>>), Refusal> {
         let accepted = self.accepted.await.map_err(|_| PeerError::Stopped)?;
         let Ok((receipt, mut job)) = self.receipt.await else {
             return Err(accepted.err().unwrap_or(PeerError::Stopped).into());
         };
-        let attempt = match (accepted, receipt) {
+        let attempt = match accepted {
             // An edit that the store cannot take stays in memory, which the wait for disks reports.
-            (Ok(()) | Err(PeerError::Store(_)), Ok(receipt)) => Attempt::Done(receipt),
-            (Ok(()) | Err(PeerError::Store(_)), Err(problem)) => Attempt::Refused(problem.into()),
-            (Err(PeerError::Conflict | PeerError::Fenced), _) => Attempt::Revoked,
-            (Err(error), _) => Attempt::Refused(Problem::from(error).into()),
+            Ok(()) | Err(PeerError::Store(_)) => match receipt {
+                Ok(receipt) if receipt.is_changed() => Attempt::Changed(receipt),
+                Ok(receipt) => Attempt::Unchanged(receipt),
+                Err(refusal) => Attempt::Refused(refusal),
+            },
+            Err(PeerError::Conflict | PeerError::Fenced) => Attempt::Revoked,
+            Err(error) => Attempt::Refused(error.into()),
         };
-        if !matches!(&attempt, Attempt::Done(receipt) if receipt.is_changed()) {
+        if !matches!(attempt, Attempt::Changed(_)) {
             job.reservation.clear();
         }
         Ok((job, Some(attempt)))
     }
-}
-
-fn catching_up() -> Box<Response> {
-    let detail = "other daemons may have this document, and have not sent it yet; nothing was written";
-    docs::not_yet("catching_up", detail)
 }

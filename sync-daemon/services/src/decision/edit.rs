@@ -1,31 +1,29 @@
 //! [`Edit`]: the change that a request makes to a document.
 
-use crdt::Replicated;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind};
-use hyper::StatusCode;
-use sync_daemon_engine::internal::authors::{self, Identity};
-use sync_daemon_engine::internal::metrics::Metrics;
+use crdt::sync::Kind;
+use crdt::{Replicated, VersionVector};
+use sync_daemon_engine::internal::authors;
 use sync_daemon_engine::internal::net::budget::Permit;
 use sync_daemon_engine::internal::quota::Reservation;
-use sync_daemon_services::internal::command::{Command, CommandError};
-use sync_daemon_services::internal::content::json::{self, Conflict, JsonEdit, JsonOptions};
-use sync_daemon_services::internal::content::native::{self, NativeError, Rules};
-use sync_daemon_services::internal::versions::PendingRestore;
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::platform;
 
 use super::base::OnBase;
 use super::idempotency::{self, Digest};
-use super::pipeline::out_of_room;
-use crate::api::etag::ETag;
-use crate::api::problem::Problem;
+use super::intent::Intent;
+use super::receipt::Receipt;
+use super::refusal::Refusal;
+use crate::command::Command;
+use crate::content::json::{self, JsonEdit, JsonOptions};
+use crate::content::native::{self, NativeError, Rules};
+use crate::versions::PendingRestore;
 
 /// A body of at least this many bytes is parsed and applied on a blocking thread.
 const LARGE_BYTES: usize = 16 << 10;
 
 /// A change that is applied as a whole or not at all. It can be applied again after the store has refused it.
-pub(in crate::api) struct Edit {
+pub struct Edit {
     change: Change,
     /// The version that a JSON edit is made on, if that is not the present one.
     base: Option<OnBase>,
@@ -46,28 +44,26 @@ enum Change {
     Restore(Box<PendingRestore>),
 }
 
-/// The client that an edit is made for.
-pub(super) struct Author {
-    pub(super) identity: Identity,
-    pub(super) metrics: Metrics,
-}
-
 impl Edit {
-    pub(in crate::api) fn restore(pending: PendingRestore) -> Self {
+    /// Restores a saved version.
+    pub fn restore(pending: PendingRestore) -> Self {
         let bytes = usize::try_from(pending.bytes()).unwrap_or(usize::MAX);
         Edit::of(Change::Restore(Box::new(pending))).sized(bytes)
     }
 
-    pub(in crate::api) fn command(command: Command) -> Self {
+    /// Runs a command, which creates the document if necessary.
+    pub fn command(command: Command) -> Self {
         let kind = if matches!(command, Command::Add { .. }) { Kind::TYPED } else { Kind::DOC };
         Edit::of(Change::Command(command)).creating(Some(kind))
     }
 
-    pub(super) fn json(edit: JsonEdit, options: JsonOptions) -> Self {
+    /// Writes JSON.
+    pub fn json(edit: JsonEdit, options: JsonOptions) -> Self {
         Edit::of(Change::Json(edit, options))
     }
 
-    pub(super) fn native(update: Vec<u8>) -> Self {
+    /// Merges an update in the format of the document's library.
+    pub fn native(update: Vec<u8>) -> Self {
         Edit::of(Change::Native(update))
     }
 
@@ -81,34 +77,27 @@ impl Edit {
     }
 
     /// Sets what identifies the edit, besides the method, the path and the preconditions of its request.
-    pub(in crate::api) fn identified_by(self, bytes: &[u8]) -> Self {
+    pub fn identified_by(self, bytes: &[u8]) -> Self {
         self.with_digest(Some(idempotency::digest([bytes])))
     }
 
-    pub(super) fn with_digest(self, digest: Option<Digest>) -> Self {
+    /// Like [`identified_by`](Self::identified_by), for bytes that are hashed already.
+    pub fn with_digest(self, digest: Option<Digest>) -> Self {
         Edit { digest, ..self }
     }
 
-    pub(super) fn on(self, base: Option<OnBase>) -> Self {
+    /// Sets the version that a JSON edit is made on.
+    pub fn on(self, base: Option<OnBase>) -> Self {
         Edit { base, ..self }
     }
 
-    /// The tag that describes the result to the writer, if that is not the one of the merged document.
-    pub(super) fn etag(&self) -> Option<ETag> {
-        self.base.as_ref()?.etag()
-    }
-
-    /// The changes that were left out when it was last applied.
-    pub(super) fn conflicts(&self) -> &[Conflict] {
-        self.base.as_ref().map_or(&[], OnBase::conflicts)
-    }
-
-    pub(super) fn creating(self, creates: Option<Kind>) -> Self {
+    /// Sets the kind that a missing document gets.
+    pub fn creating(self, creates: Option<Kind>) -> Self {
         Edit { creates, ..self }
     }
 
     /// Keeps the body's permit until the edit is over, and takes the size from it.
-    pub(super) fn holding(self, permit: Permit) -> Self {
+    pub fn holding(self, permit: Permit) -> Self {
         let bytes = permit.held();
         Edit { _permit: Some(permit), ..self }.sized(bytes)
     }
@@ -144,27 +133,35 @@ impl Edit {
         self.base.is_none() && matches!(&self.change, Change::Json(edit, _) if edit.has_tests())
     }
 
+    /// The receipt of the last application, which has brought `doc` from the version `before` to its present one.
+    pub(super) fn receipt(&self, doc: &mut AnyDoc, before: &VersionVector) -> Receipt {
+        let receipt = Receipt::of(doc, before, self.update());
+        match &self.base {
+            Some(base) => base.amend(receipt),
+            None => receipt,
+        }
+    }
+
     /// Ends an edit whose last application stands.
-    pub(super) async fn finish(self) {
+    pub(super) async fn finish(self, intent: &Intent) {
         if let Change::Restore(pending) = self.change {
             pending.confirm();
         }
         if let Some(base) = self.base {
-            base.finish().await;
+            base.finish(intent).await;
         }
     }
 
-    /// Applies the edit to the document `name`, and attributes its events. A native update has to follow `rules`.
+    /// Applies the edit to the document, and attributes its events. A native update has to follow `rules`.
     /// What a JSON patch copies is added to `reservation`.
     pub(super) fn apply(
         &mut self,
-        name: &DocId,
+        intent: &Intent,
         doc: &mut AnyDoc,
-        author: &Author,
         rules: &Rules,
         reservation: &mut Reservation,
-    ) -> Result<(), Problem> {
-        let (subject, now) = (author.identity.subject.as_ref(), platform::wall_clock_ms());
+    ) -> Result<(), Refusal> {
+        let (name, subject, now) = (intent.doc(), intent.granted().subject(), platform::wall_clock_ms());
         let attribution = subject.map(|subject| (doc.version().clone(), subject));
         match &mut self.change {
             Change::Json(edit, options) => {
@@ -176,22 +173,23 @@ impl Edit {
                     room.is_ok()
                 };
                 match &mut self.base {
-                    Some(base) => base.write(doc, now, edit, options, admit)?,
-                    None => json::write_if(doc, now, edit, options, admit)?,
+                    Some(base) => base.write(intent, doc, now, edit, options, admit)?,
+                    None => json::write_if(doc, now, edit, options, admit).map_err(Refusal::Json)?,
                 }
-                room.map_err(|exceeded| out_of_room(&exceeded))?;
+                room.map_err(Refusal::OverQuota)?;
             }
-            Change::Command(command) => command.apply_to_any(doc, name, now)?,
-            Change::Restore(pending) => pending.try_apply(doc, now)?,
+            Change::Command(command) => command.apply_to_any(doc, name, now).map_err(Refusal::Command)?,
+            Change::Restore(pending) => pending.try_apply(doc, now).map_err(Refusal::Restore)?,
             Change::Native(update) => {
                 let applied = native::apply(doc, update, rules);
                 if let Err(NativeError::ForeignAuthor(replica)) = applied
                     && !rules.has_doubts()
                 {
-                    authors::report_refusal(&author.metrics, name, replica, subject.map(|it| &**it));
+                    let metrics = intent.documents().metrics();
+                    authors::report_refusal(metrics, name, replica, subject.map(|it| &**it));
                 }
                 // The events are not the daemon's own, and `apply` has attributed them.
-                return applied.map_err(|error| refusal(error, doc));
+                return applied.map_err(|error| Refusal::Native(with_hint(error, doc)));
             }
         }
         if let Some((before, subject)) = attribution {
@@ -201,49 +199,29 @@ impl Edit {
     }
 }
 
-/// The problem for a native update that `doc` has refused. A name without a library's prefix creates a `Doc`, so an
+/// Explains a native update that `doc` has refused. A name without a library's prefix creates a `Doc`, so an
 /// invalid update for one is often a valid update with the wrong name.
-fn refusal(error: NativeError, doc: &AnyDoc) -> Problem {
+fn with_hint(error: NativeError, doc: &AnyDoc) -> NativeError {
     match (error, doc) {
         (NativeError::Invalid { format, reason }, AnyDoc::Doc(_)) => {
             let hint = "Yjs documents are named `yjs/ROOM`, and automerge documents `automerge:ID`";
-            NativeError::Invalid { format, reason: format!("{reason}; {hint}") }.into()
+            NativeError::Invalid { format, reason: format!("{reason}; {hint}") }
         }
-        (error, _) => error.into(),
+        (error, _) => error,
     }
 }
 
-pub(super) fn is_large(bytes: usize) -> bool {
+/// Whether a body of this size is worth a blocking thread.
+pub fn is_large(bytes: usize) -> bool {
     bytes >= LARGE_BYTES
 }
 
 /// Runs `work` on a blocking thread if it is slow, and otherwise at once.
-pub(super) async fn offload_if<R: Send + 'static>(
+pub async fn offload_if<R: Send + 'static>(
     is_slow: bool,
     work: impl FnOnce() -> R + Send + 'static,
-) -> Result<R, Problem> {
-    if is_slow { platform::offload(work).await.ok_or_else(|| PeerError::Panicked.into()) } else { Ok(work()) }
-}
-
-impl From<CommandError> for Problem {
-    fn from(error: CommandError) -> Self {
-        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unprocessable", error)
-    }
-}
-
-impl From<NativeError> for Problem {
-    fn from(error: NativeError) -> Self {
-        let (status, code) = match error {
-            NativeError::Invalid { .. } => (StatusCode::BAD_REQUEST, "invalid_update"),
-            NativeError::ForeignAuthor(_) => (StatusCode::FORBIDDEN, "foreign_author"),
-            NativeError::UnsupportedKind(_) => (StatusCode::CONFLICT, "wrong_kind"),
-            NativeError::MissingDependencies => (StatusCode::CONFLICT, "missing_dependencies"),
-            NativeError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
-            NativeError::ClockSkew => (StatusCode::CONFLICT, "clock_skew"),
-            NativeError::OverLimit(_) => (StatusCode::UNPROCESSABLE_ENTITY, "over_limit"),
-        };
-        Problem::new(status, code, error)
-    }
+) -> Result<R, PeerError> {
+    if is_slow { platform::offload(work).await.ok_or(PeerError::Panicked) } else { Ok(work()) }
 }
 
 #[cfg(test)]
