@@ -195,9 +195,9 @@ pub fn write_if(
         (AnyDoc::Yjs(doc), _) => yjs::write(doc, edit, options, admit),
         (AnyDoc::Doc(doc), _) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx, options))),
         #[cfg(feature = "gateways")]
-        (AnyDoc::Automerge(doc), _) => {
-            super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc, now)))
-        }
+        (AnyDoc::Automerge(doc), _) => super::automerge::transact(doc, now, |doc| {
+            apply(&mut automerge::AutomergeTarget::new(doc, now, options))
+        }),
         _ => unsupported("a typed document cannot be edited as JSON; use the commands add and rm, or an app"),
     };
     let views: [fn(&AnyDoc) -> Value; 3] = [AnyDoc::value, AnyDoc::rich_value, typed_value];

@@ -15,7 +15,12 @@ use super::Error;
 use super::node::{BLOCK, Node, RichText};
 
 /// Like [`set_text`], for a string that says nothing about its block markers.
-pub(super) fn set_string(doc: &mut AutoCommit, text: &ObjId, old: &RichText, new: &str) -> Result<(), Error> {
+pub(in crate::content) fn set_string(
+    doc: &mut AutoCommit,
+    text: &ObjId,
+    old: &RichText,
+    new: &str,
+) -> Result<(), Error> {
     let new = RichText { string: new.to_owned(), marks: Vec::new(), blocks: SortedMap::new() };
     edit(doc, text, &pairs(old, &new, false), &new.string)
 }

@@ -17,6 +17,7 @@ use super::target::{Outline, Source, Target, Views, check_shape, not_found};
 use super::{JsonError, JsonErrorKind, JsonOptions};
 use crate::content::automerge::node::{Content, Node};
 use crate::content::automerge::plan::{Element, Plan};
+use crate::content::automerge::text::set_string;
 use crate::content::automerge::{Error, Slot, commit, paste, runs};
 
 /// Appending starts another change after this many operations, because each takes 200 bytes until it is committed.
@@ -26,11 +27,12 @@ pub(super) struct AutomergeTarget<'a> {
     doc: &'a mut AutoCommit,
     now: u64,
     copies: SortedMap<PointerBuf, Node>,
+    has_own_markers: bool,
 }
 
 impl<'a> AutomergeTarget<'a> {
-    pub(super) fn new(doc: &'a mut AutoCommit, now: u64) -> Self {
-        AutomergeTarget { doc, now, copies: SortedMap::new() }
+    pub(super) fn new(doc: &'a mut AutoCommit, now: u64, options: &JsonOptions) -> Self {
+        AutomergeTarget { doc, now, copies: SortedMap::new(), has_own_markers: options.has_own_markers() }
     }
 
     fn commit_if_full(&mut self) {
@@ -149,7 +151,15 @@ impl Target for AutomergeTarget<'_> {
 
     fn set_text(&mut self, path: &Pointer, text: &RichText) -> Result<(), JsonError> {
         let (slot, old) = (self.slot(path)?, self.node(path)?);
-        Ok(paste::at(self.doc, &slot, &runs::text_of(&text.runs()?, old.as_ref()))?)
+        let new = runs::text_of(&text.runs()?, old.as_ref());
+        // A plain string reuses no marker, and the second write turns its new characters into markers.
+        if self.has_own_markers
+            && let (Some(Node { id, content: Content::Text(now), .. }), Content::Text(then)) =
+                (&old, &new.content)
+        {
+            set_string(self.doc, id, now, &then.string)?;
+        }
+        Ok(paste::at(self.doc, &slot, &new)?)
     }
 
     fn append(&mut self, path: &Pointer, more: Value, options: &JsonOptions) -> Result<(), JsonError> {

@@ -1,7 +1,7 @@
 //! Makes an edit on an earlier version of a document, and merges it, as if an offline client had made it.
 
 use crdt::doc::{AnyDoc, Value};
-use crdt::sync::Document;
+use crdt::sync::{Document, Kind};
 use crdt::{ReplicaId, Replicated, VersionVector};
 use ring::digest::{SHA256, digest};
 
@@ -37,7 +37,8 @@ pub fn write_on(
     if *base.version() == before {
         return Ok(Vec::new());
     }
-    let mut proposal = OfflineEdit { original: &mut original, edited: base, doc, now, options };
+    let mut proposal =
+        OfflineEdit { original: &mut original, edited: base, doc, now, options, has_own_markers: false };
     let conflicts = on_large_stack(|| proposal.settle()).map_err(invalid)??;
     if !conflicts.is_empty() && !options.skips_conflicts() {
         return Err(JsonError::of_conflicts(conflicts));
@@ -53,6 +54,7 @@ struct OfflineEdit<'e> {
     doc: &'e mut AnyDoc,
     now: u64,
     options: &'e JsonOptions,
+    has_own_markers: bool,
 }
 
 impl OfflineEdit<'_> {
@@ -102,7 +104,17 @@ impl Proposal for OfflineEdit<'_> {
     fn replace(&mut self, content: Value) -> Result<(), JsonError> {
         *self.edited = copy(self.original)?;
         let edit = JsonEdit::Put(convert::to_json(content));
-        write(self.edited, self.now, &edit, &self.options.clone().rich())
+        write(
+            self.edited,
+            self.now,
+            &edit,
+            &self.options.clone().rich().with_own_markers(self.has_own_markers),
+        )
+    }
+
+    /// A new block of an automerge text takes the marker of the next one, which is wrong if others have deleted that.
+    fn change_method(&mut self) -> bool {
+        self.doc.kind() == Kind::AUTOMERGE && !std::mem::replace(&mut self.has_own_markers, true)
     }
 }
 

@@ -29,6 +29,9 @@ pub struct JsonOptions {
     trash_age: Option<Duration>,
     /// Whether the edit will be merged into a document with moves, which its base may predate.
     merges_into_moves: bool,
+    /// Whether a new block of an automerge text gets a new marker, instead of that of the next block.
+    #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
+    has_own_markers: bool,
     skips_conflicts: bool,
     is_typed: bool,
     #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
@@ -167,6 +170,15 @@ impl JsonOptions {
 
     pub(super) fn merging_into_moves(self, merges_into_moves: bool) -> Self {
         JsonOptions { merges_into_moves, ..self }
+    }
+
+    pub(super) fn with_own_markers(self, has_own_markers: bool) -> Self {
+        JsonOptions { has_own_markers, ..self }
+    }
+
+    #[cfg(feature = "gateways")]
+    pub(super) fn has_own_markers(&self) -> bool {
+        self.has_own_markers
     }
 
     pub(super) fn has_movables(&self) -> bool {

@@ -130,6 +130,9 @@ pub(super) trait Proposal {
 
     /// Replaces the edit with one that gives the base this content.
     fn replace(&mut self, content: Value) -> Result<(), JsonError>;
+
+    /// Makes later replacements in another way, which may merge better. Returns whether there is one.
+    fn change_method(&mut self) -> bool;
 }
 
 /// Takes out of an edit what others have done already, and what conflicts with their changes. Returns the conflicts.
@@ -150,6 +153,10 @@ pub(super) fn settle(
         let mut outcome = merge.run();
         if !merge.pass.has_taken_back {
             let Err(causes) = outcome.page.check(Some(&proposal.merge_on_trial()?.shown)) else { break };
+            if proposal.change_method() {
+                proposal.replace(edited.shown.to_value())?;
+                continue;
+            }
             merge.blame(causes);
             outcome = merge.run();
         }

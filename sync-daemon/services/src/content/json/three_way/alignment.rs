@@ -121,6 +121,10 @@ impl<'v> Alignment<'v> {
         if old == new {
             return changes.has_twin[index];
         }
+        // A line that has lost most of its words may be another one in the same place, unless there is only that place.
+        if old.as_block().is_some() && self.old.len() + self.new.len() > 2 && is_rewritten(old, new) {
+            return true;
+        }
         let run_of = |position: usize, range: fn(&Gap) -> &Range<usize>| {
             let run = changes.runs.get(changes.runs.partition_point(|run| range(run).end <= position));
             run.map_or(0..0, |run| range(run).clone())
@@ -164,8 +168,8 @@ impl Changes {
         let mut has_twin = vec![false; old.len()];
         for run in runs.iter().filter(|run| !run.old.is_empty() || !run.new.is_empty()) {
             let changed = old[run.old.clone()].iter().chain(&new[run.new.clone()]);
-            let changed = BTreeSet::from_iter(changed.map(|element| element.digest()));
-            let is_repeated = |index: &usize| changed.contains(&old[*index].digest());
+            let changed = BTreeSet::from_iter(changed.map(without_number));
+            let is_repeated = |index: &usize| changed.contains(&without_number(&old[*index]));
             // Twins count only beside the run. Further away, other unchanged elements tell them apart.
             let before = (0..run.old.start).rev().take_while(is_repeated);
             for index in before.chain((run.old.end..old.len()).take_while(is_repeated)) {
@@ -220,6 +224,19 @@ fn words_of(element: &Part) -> BTreeSet<String> {
     split_words(&text).into_iter().filter(|word| starts_alphanumeric(word)).map(str::to_owned).collect()
 }
 
+/// Whether a block has lost more than half of its words.
+fn is_rewritten(old: &Part, new: &Part) -> bool {
+    let words = words_of(old);
+    2 * words.intersection(&words_of(new)).count() < words.len()
+}
+
+/// The text of an element. A number at its start may only count rows or steps, and then changes with those above it.
+fn without_number(element: &Part) -> String {
+    let text = element.readable();
+    let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    if rest.contains(char::is_alphanumeric) { rest.to_owned() } else { text }
+}
+
 fn match_blocks(old: &[Part], new: &[Part]) -> Vec<ElementMatch> {
     let (old_passages, new_passages) = (passages(old), passages(new));
     let mut matches = match_passages(&old_passages, &new_passages, &[]);
@@ -229,11 +246,8 @@ fn match_blocks(old: &[Part], new: &[Part]) -> Vec<ElementMatch> {
         let (ElementMatch::Kept(from) | ElementMatch::Moved(from)) = *matched else { continue };
         // A block that is rewritten beside a removed one may be a summary of both.
         let adjoins_removal = is_removed(from + 1) || from.checked_sub(1).is_some_and(is_removed);
-        if adjoins_removal && new_passages[to].id.is_empty() {
-            let words = words_of(&old[from]);
-            if 2 * words.intersection(&words_of(&new[to])).count() < words.len() {
-                *matched = ElementMatch::New;
-            }
+        if adjoins_removal && new_passages[to].id.is_empty() && is_rewritten(&old[from], &new[to]) {
+            *matched = ElementMatch::New;
         }
     }
     matches
@@ -248,7 +262,7 @@ fn passages(blocks: &[Part]) -> Vec<Passage> {
         let nodes = block.within.iter().map(|container| &container.head).chain([&head]);
         let types =
             Vec::from_iter(nodes.map(|node| field(node, "type").and_then(Value::as_str).unwrap_or("line")));
-        let text = part.readable();
+        let text = without_number(part);
         passages.push(Passage {
             id: block_id(&head).map(Value::to_string).unwrap_or_default(),
             kind: types.join("/"),

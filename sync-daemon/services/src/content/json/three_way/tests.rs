@@ -17,10 +17,10 @@ const DOC: &[Kind] = &[Kind::DOC];
 const YJS: &[Kind] = &[Kind::YJS];
 
 fn options(kind: Kind) -> JsonOptions {
-    let options = JsonOptions::default().rich().text("/text").for_document("a".parse().unwrap());
+    let options = JsonOptions::default().rich().text("/text").for_document(&"a".parse().unwrap());
     match kind {
-        Kind::DOC => options.counter("/votes").set("/tags"),
-        Kind::AUTOMERGE => options.counter("/votes"),
+        Kind::DOC => options.counter("/data/votes").set("/data/tags"),
+        Kind::AUTOMERGE => options.counter("/data/votes"),
         _ => options,
     }
 }
@@ -36,7 +36,8 @@ fn race(kind: Kind, person: u128, [base, current, written]: [&Json; 3]) -> Optio
     let mut doc = create(kind, person, base);
     let mut fork = AnyDoc::create(kind, ReplicaId::from_u128(2)).unwrap();
     fork.apply(&doc.delta_since(fork.version())).unwrap();
-    write(&mut doc, 2, &JsonEdit::Put(current.clone()), &options(kind)).unwrap();
+    // An editor gives each new block a marker of its own.
+    write(&mut doc, 2, &JsonEdit::Put(current.clone()), &options(kind).with_own_markers(true)).unwrap();
     let before = doc.rich_value();
     match write_on(&mut doc, &mut fork, 3, &JsonEdit::Put(written.clone()), &options(kind), &mut |_| true) {
         Ok(_) => Some(convert::to_json(doc.rich_value())),
@@ -76,7 +77,7 @@ fn table(rows: &str) -> Json {
 }
 
 fn data(json: &str) -> Json {
-    serde_json::from_str(json).unwrap()
+    json!({"data": serde_json::from_str::<Json>(json).unwrap()})
 }
 
 const CONFLICT: &str = "a conflict";

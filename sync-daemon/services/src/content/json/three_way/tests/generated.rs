@@ -235,7 +235,7 @@ fn no_page_is_wrong_and_few_edits_of_different_lines_conflict() {
         let merged =
             race(kind, rng.u128(..), versions.each_ref().map(|lines| genre.document(kind, lines)).each_ref());
 
-        let story = || format!("seed {seed}, {kind:?}: {versions:#?}");
+        let story = || format!("seed {seed}, {kind:?}: {versions:?}");
         let is_apart = person.touched().is_disjoint(&backend.touched()) && !(is_numbered && renumbers);
         apart += usize::from(is_apart);
         let Some(merged) = merged else {
@@ -253,7 +253,7 @@ fn no_page_is_wrong_and_few_edits_of_different_lines_conflict() {
             page.iter().any(|line| line.ends_with(&format!("{}{}", endings[0], endings[1])))
         };
         if !oracle(genre, [&person, &backend], &is_reversed).is_some_and(|sides| is_right(&page, &sides)) {
-            wrong.push(format!("{} gives {page:#?}", story()));
+            wrong.push(format!("{} gives {page:?}", story()));
         }
     }
     println!(
