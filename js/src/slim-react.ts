@@ -147,11 +147,18 @@ export function useDraft(handle: DraftHandle<unknown> | undefined): unknown {
   const isTyped = handle instanceof KeyedHandle || handle instanceof TypedListHandle
   if (handle !== undefined && !isTyped)
     throw wrongType('handle', 'the handle of an object, record or list with a schema', handle)
-  const stable = useStableHandle(handle)
+  // `findRecord` gives no handle while a colleague has cut or deleted the record, and the user's changes must outlast that.
+  const latest = useRef<Store<unknown>>(undefined)
+  const stable = useStableHandle(
+    handle ?? (latest.current instanceof DraftStore ? latest.current.orphan : undefined),
+  )
   const store = useMemo<Store<unknown>>(
     () => (stable === undefined ? constant(NO_DRAFT) : new DraftStore(stable)),
     [stable],
   )
+  useInsertionEffect(() => {
+    latest.current = store
+  })
   return useSyncExternalStore(store.subscribe, store.get, store.get)
 }
 

@@ -136,6 +136,20 @@ test('the draft of a list keeps the elements that a colleague adds', async t => 
   assert.deepEqual(ids, ['b', 'c'])
 })
 
+test('a changed draft outlasts the cut and paste of its record, during which there is no handle', async t => {
+  const titles = await inForm(t, () => {
+    flushSync(() => draft.set({ ...draft.value, title: 'Shed' }))
+    const card = theirs.get(0)
+    write(() => theirs.delete(0))
+    show(undefined)
+    write(() => theirs.push(card))
+    show(mine.at(1))
+    flushSync(draft.save)
+    return mine.toJSON().map(({ title }) => title)
+  })
+  assert.deepEqual(titles, ['', 'Shed'])
+})
+
 test('a server renders a draft, also without a handle, and wrong arguments are named', () => {
   let shown
   function Form({ handle }) {

@@ -68,6 +68,14 @@ export class DraftStore<Content> implements Store<Draft<Content>> {
     }
   }
 
+  /** The handle, if the draft has changes and its record is gone. */
+  get orphan(): DraftHandle<Content> | undefined {
+    const handle = this.#handle
+    return this.#state?.draft.isDirty && !handle.engine.isClosed && handle.path === undefined
+      ? handle
+      : undefined
+  }
+
   readonly get = (): Draft<Content> => this.#current().draft
 
   #current(): State<Content> {

@@ -1,5 +1,7 @@
 // Finds what an app has changed in a typed value. Rust has the rule, and gets the value as the schema reads it.
 
+import { isPlainObject } from '../check.js'
+import { isEqual } from '../equal.js'
 import { mergeReadings } from '../generated/bindings.js'
 import type { Rules, SchemaReader } from '../handles/deletion.js'
 import { segment } from '../handles/handle.js'
@@ -47,6 +49,10 @@ export function readerOf(field: Field): SchemaReader {
 
 /** How Rust is to compare and merge a part. Unlike the rules of a write, these create nothing. */
 function mergeRules(field: Field): Rules {
+  return field.isMovable === true ? [['movable'], ...typeRules(field)] : typeRules(field)
+}
+
+function typeRules(field: Field): Rules {
   const { parts, setRule, intent } = field
   if (parts !== undefined) return parts.variants === undefined ? [] : [['tag', parts.variants.tag]]
   if (setRule !== undefined) return [['set']]
@@ -79,6 +85,9 @@ export function applyChanges(
   // A write at the very place of a value of another type is meant to replace it.
   if (base === undefined && !field.accepts(stored)) return { value: input, overlaps: [] }
   const now = readingOf(field, stored)
+  // A deleted object reads as its defaults, which nobody has written.
+  if (stored === undefined && isPlainObject(base) && field.fields !== undefined && !isEqual(base, now))
+    throw new Error('the object that the form has shown was deleted')
   const nothing = new Uint8Array()
   const packedBase: [Uint8Array, Uint8Array] =
     base === undefined ? [nothing, nothing] : packReading(field, base, isDeclared)

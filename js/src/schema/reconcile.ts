@@ -13,7 +13,7 @@ import { MapHandle } from '../handles/nested.js'
 import { idOf, scopeOfLists, type IdScope } from '../ids.js'
 import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
-import type { Value } from '../types.js'
+import type { Scalar, Value } from '../types.js'
 import { applyChanges, readerOf, readingOf, type Overlap } from './changes.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
 import {
@@ -47,6 +47,8 @@ export function reconcile(
   records?: Records,
   base?: unknown,
 ): Overlap[] {
+  // Not even the declaration is written then, which a user who may only read could not send.
+  if (base !== undefined && isEqual(input, base)) return []
   const { raw } = engine
   const stored: unknown = raw.get(locator, Expected.Any)
   const { value, overlaps } = applyChanges(field, stored, input, base, records !== undefined)
@@ -65,13 +67,26 @@ export function reconcile(
       if (isBack) continue
       if (records !== undefined && hidesMaps(field, parent.get(key), input)) parent.delete(key)
       if (startsRemoveWinsSet(field, parent.get(key), input)) addMembers(parent, key, input)
-      else field.replace(parent, key, input)
+      else if (field.isLog !== true || !appendToLog(parent, key, input as Scalar[]))
+        field.replace(parent, key, input)
       // Rust must count this edit as part of the write, or a drag that removes the original next would not find its copy.
       if (records !== undefined && parent.has(key))
         raw.adopt(new Locator(parent.address + segment(key)), pack(NO_RECORDS_INSIDE))
     }
   })
   return overlaps
+}
+
+/** Appends the entries that a log lacks, which keeps those that others append. Returns false if the new value changes others. */
+function appendToLog(map: MapHandle, key: string, entries: Scalar[]): boolean {
+  const stored = map.get(key) ?? []
+  // A log would hide a list that another release has stored.
+  const isList = map.engine.raw.get(new Locator(map.address + segment(key)), Expected.List) !== undefined
+  if (isList || !Array.isArray(stored) || entries.length <= stored.length) return false
+  if (!isEqual(entries.slice(0, stored.length), stored)) return false
+  const log = map.log(key)
+  for (const entry of entries.slice(stored.length)) log.append(entry)
+  return true
 }
 
 /** The rules with which a declared schema would write a new value. */

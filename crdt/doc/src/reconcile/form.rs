@@ -21,11 +21,12 @@ use std::mem::discriminant;
 use crdt_core::internal::sorted::SortedSet;
 
 use self::records::{Arrivals, Records};
-use crate::matching::ids::changed_id;
-use crate::value::Value;
+use crate::matching::ids::{IdScope, changed_id};
+use crate::matching::text::diff_text;
 use crate::value::convert::node::{Absent, Entries, ListKind, MapKind, Node, ScalarKind};
 use crate::value::convert::{ValueError, ValueErrorKind};
 use crate::value::pointer::point;
+use crate::value::{Scalar, Value};
 
 /// A part that both a form and somebody else have changed since the form was opened.
 ///
@@ -71,18 +72,15 @@ impl<'a> Versions<'a> {
     }
 }
 
-/// Returns `theirs` with the changes that lead from `base` to `mine`.
-pub(super) fn merge(base: &Node, mine: &Node, theirs: &Node) -> Result<(Node, Vec<Overlap>), ValueError> {
+/// Returns `theirs` with the changes that lead from `base` to `mine`. `scope` says which fields name a record that moves.
+pub(super) fn merge(
+    [base, mine, theirs]: [&Node; 3],
+    scope: IdScope,
+) -> Result<(Node, Vec<Overlap>), ValueError> {
     if base.equals(theirs) {
         return Ok((mine.clone(), Vec::new()));
     }
-    // A path with an index leads to another record once a colleague has inserted one above it.
-    if changed_id(base, theirs).is_some() {
-        return Err(refusal(
-            "the record that the form has shown was deleted, or another record is in its place",
-        ));
-    }
-    let records = Records::of(base, mine, theirs);
+    let records = Records::of([base, mine, theirs], scope);
     let top = Versions { base: Some(base), mine: Some(mine), theirs: Some(theirs) };
     let mut merge =
         Merge { records: &records, arrivals: Arrivals::default(), path: String::new(), overlaps: Vec::new() };
@@ -96,7 +94,7 @@ pub(super) fn merge(base: &Node, mine: &Node, theirs: &Node) -> Result<(Node, Ve
     Ok((merged, merge.overlaps))
 }
 
-fn refusal(reason: &str) -> ValueError {
+pub(super) fn refusal(reason: &str) -> ValueError {
     ValueErrorKind::Invalid(format!("{reason}; read the value again")).into()
 }
 
@@ -194,7 +192,17 @@ impl Merge<'_> {
         }
         let is_overlap =
             !versions.is_unchanged(mine) && !versions.is_unchanged(theirs) && !mine.equals(theirs);
-        if let Some(winner) = winner(versions.base, mine, theirs) {
+        if versions.base.is_none() {
+            // Where both have started an object, one may have left a field blank, or have written only its template.
+            match (adds_nothing(mine, theirs), adds_nothing(theirs, mine)) {
+                (true, _) => return Some(theirs.clone()),
+                (_, true) => return Some(mine.clone()),
+                _ => {}
+            }
+        }
+        // The id of the form's own record is a field like any other.
+        let may_be_other_record = !self.path.is_empty();
+        if let Some(winner) = winner(versions.base, [mine, theirs], may_be_other_record) {
             if is_overlap {
                 self.report(versions);
             }
@@ -266,8 +274,25 @@ fn emptied(node: &Node) -> Option<Node> {
     }
 }
 
+/// Whether a new value is blank, or is a text or a list of which the `other` side's new value has every part.
+fn adds_nothing(new: &Node, other: &Node) -> bool {
+    match (new, other) {
+        (Node::Scalar(Scalar::Str(new), ScalarKind::Text), Node::Scalar(Scalar::Str(other), _)) => {
+            diff_text(new, other).iter().all(|(deleted, _)| deleted.is_empty())
+        }
+        (Node::Scalar(new, _), _) => new.is_blank(),
+        (Node::List(new, _), Node::List(others, _)) => {
+            let mut rest = others.iter();
+            new.iter().all(|element| rest.any(|other| other.equals(element)))
+        }
+        _ => false,
+    }
+}
+
 /// The side whose value counts as a whole; `None` if the parts of both merge.
-fn winner(base: Option<&Node>, mine: &Node, theirs: &Node) -> Option<Side> {
+fn winner(base: Option<&Node>, [mine, theirs]: [&Node; 2], may_be_other_record: bool) -> Option<Side> {
+    let replaces =
+        |old, new| is_other_value(old, new) || may_be_other_record && changed_id(old, new).is_some();
     let Some(base) = base else {
         return (replaces(theirs, mine) || has_other_tag(theirs, mine)).then_some(Side::Mine);
     };
@@ -281,14 +306,14 @@ fn winner(base: Option<&Node>, mine: &Node, theirs: &Node) -> Option<Side> {
     }
 }
 
-/// Whether a value is no edit of an older one, but another plain value, type, variant or record.
-fn replaces(old: &Node, new: &Node) -> bool {
+/// Whether a value is no edit of an older one, but another plain value, type or variant.
+fn is_other_value(old: &Node, new: &Node) -> bool {
     let is_other_whole = || match new {
         Node::Scalar(_, ScalarKind::Text | ScalarKind::Counter | ScalarKind::Reset) => false,
         Node::Scalar(..) => !old.equals(new),
         _ => new.is_indivisible() && !old.equals(new) && new.replaces(&old.to_value()),
     };
-    discriminant(old) != discriminant(new) || changed_id(old, new).is_some() || is_other_whole()
+    discriminant(old) != discriminant(new) || is_other_whole()
 }
 
 fn has_other_tag(old: &Node, new: &Node) -> bool {

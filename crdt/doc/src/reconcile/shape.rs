@@ -314,6 +314,11 @@ impl Shape {
         self.selects_records || !self.is_declared
     }
 
+    /// Among which records an id names one that moves. The field `key` does so only if a pattern selects the records.
+    pub(super) fn id_scope(&self) -> IdScope {
+        if self.selects_records { IdScope::Collection } else { IdScope::Document }
+    }
+
     /// Whether a write has more to do than the writer does: the trash, or templates.
     pub(super) fn declares_anything(&self) -> bool {
         self.is_declared || self.rules.iter().any(|selection| matches!(selection.rule, Rule::Template))

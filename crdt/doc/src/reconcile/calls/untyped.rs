@@ -3,6 +3,7 @@
 
 use super::put;
 use crate::api::edit::MapMut;
+use crate::matching::ids::IdScope;
 use crate::reconcile::changes;
 use crate::reconcile::form::{self, Overlap};
 use crate::reconcile::moves::unread::Reader;
@@ -15,7 +16,7 @@ use crate::value::convert::serialize::to_node;
 
 /// A value as an app has it, with a shape that names its texts, counters, sets and variants.
 #[derive(Clone, Debug)]
-pub struct Reading(Node);
+pub struct Reading(Node, IdScope);
 
 impl Reading {
     /// # Errors
@@ -23,7 +24,7 @@ impl Reading {
     pub fn new(value: &Value, shape: &Shape) -> Result<Self, ValueError> {
         let mut node = Node::of_value(value);
         shape.apply_at(&mut node, &Vec::new)?;
-        Ok(Reading(node))
+        Ok(Reading(node, shape.id_scope()))
     }
 }
 
@@ -31,7 +32,7 @@ impl Reading {
 /// what it has made of that, or of an earlier reading `base`.
 ///
 /// # Errors
-/// Those of [`MapMut::update_from`] that concern the base.
+/// The form and other users have moved records into each other.
 pub fn merge_readings(
     stored: &Value,
     now: &Reading,
@@ -39,7 +40,7 @@ pub fn merge_readings(
     edited: Reading,
 ) -> Result<(Value, Vec<Overlap>), ValueError> {
     let (after, overlaps) = match base {
-        Some(base) => form::merge(&base.0, &edited.0, &now.0)?,
+        Some(base) => form::merge([&base.0, &edited.0, &now.0], base.1)?,
         None => (edited.0, Vec::new()),
     };
     Ok((changes::apply_as_read(stored, &now.0, &after), overlaps))

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::missing_parents;
 use crate::api::edit::MapMut;
 use crate::changes::undo::inverse::Inverses;
+use crate::matching::ids::changed_id;
 use crate::reconcile::changes;
 use crate::reconcile::form::{self, Overlap};
 use crate::reconcile::moves::carried::{Carried, Containers};
@@ -134,8 +135,8 @@ impl MapMut<'_> {
     /// counters.
     ///
     /// # Errors
-    /// Those of [`update_with`](Self::update_with). It is also an error if the record at the path is gone, or is
-    /// one with another id now.
+    /// Those of [`update_with`](Self::update_with). It is also an error if the record at the path is gone, or if
+    /// an index leads to one with another id now. Saving the whole list or document follows the record instead.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, doc::Shape};
@@ -244,7 +245,12 @@ impl Update<'_> {
         if self.stored.is_none() && matches!(theirs, Node::Map(..)) && !base.equals(&theirs) {
             return Err(ValueErrorKind::NotFound.into());
         }
-        let (merged, overlaps) = form::merge(&base, &mine, &theirs)?;
+        // An index leads to another record once a colleague has inserted one above it.
+        let is_element = keys_of(self.path).last().is_some_and(|key| key.parse::<usize>().is_ok());
+        if is_element && changed_id(&base, &theirs).is_some() {
+            return Err(form::refusal("another record is in the place of the one that the form has shown"));
+        }
+        let (merged, overlaps) = form::merge([&base, &mine, &theirs], self.shape.id_scope())?;
         Ok((merged.to_value(), overlaps))
     }
 

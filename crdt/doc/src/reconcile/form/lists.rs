@@ -6,10 +6,11 @@
 use crdt_core::internal::sorted::SortedMap;
 
 use super::{Merge, Versions};
-use crate::matching::elements::{self, Sources};
+use crate::matching::elements::{self, ElementMatch, Sources};
 use crate::matching::ids::{IdScope, record_id};
 use crate::value::Value;
 use crate::value::convert::node::{ListKind, Node};
+use crate::value::pointer::point_at;
 
 /// How one side's list relates to the base.
 struct Edited {
@@ -22,9 +23,24 @@ struct Edited {
 
 impl Edited {
     fn new(base: &[Value], list: &[Node], kind: &ListKind) -> Self {
-        let sources = elements::sources(base, list, kind);
-        let mut targets = vec![None; base.len()];
-        let mut stays = vec![false; base.len()];
+        Edited::of_sources(elements::sources(base, list, kind), base.len())
+    }
+
+    fn by_content(base: &[Value], list: &[Node]) -> Self {
+        let values = Vec::from_iter(list.iter().map(Node::to_value));
+        let source = |matched| match matched {
+            ElementMatch::Kept(from) | ElementMatch::Moved(from) => Some(from),
+            ElementMatch::New => None,
+        };
+        Edited::of_sources(
+            elements::match_elements(base, &values).into_iter().map(source).collect(),
+            base.len(),
+        )
+    }
+
+    fn of_sources(sources: Sources, len: usize) -> Self {
+        let mut targets = vec![None; len];
+        let mut stays = vec![false; len];
         for (index, (source, is_staying)) in sources.iter().zip(elements::staying(&sources)).enumerate() {
             if let Some(source) = *source {
                 targets[source] = Some(index);
@@ -40,6 +56,13 @@ impl Edited {
 }
 
 impl Merge<'_> {
+    fn report_at(&mut self, index: usize, versions: Versions<'_>) {
+        let len = self.path.len();
+        point_at(&mut self.path, index);
+        self.report(versions);
+        self.path.truncate(len);
+    }
+
     pub(super) fn list(
         &mut self,
         base: &[Node],
@@ -50,8 +73,29 @@ impl Merge<'_> {
         // A member of a set is never an edit of a similar one.
         let kind = if let ListKind::Set = kind { &ListKind::Unordered(None) } else { kind };
         let values = Vec::from_iter(base.iter().map(Node::to_value));
-        let (my_list, their_list) = (Edited::new(&values, mine, kind), Edited::new(&values, theirs, kind));
-        let twins = twins((mine, &my_list), (theirs, &their_list), kind);
+        let my_list = Edited::new(&values, mine, kind);
+        // The form's app may have assigned a new record to an old one's place. But if others have put an unlike record there,
+        // they may as well have deleted the old one, and the form's edit must not land in the new one.
+        let has_records =
+            matches!(kind, ListKind::Sequence) && values.iter().any(|element| element.as_map().is_some());
+        let their_list = if has_records {
+            Edited::by_content(&values, theirs)
+        } else {
+            Edited::new(&values, theirs, kind)
+        };
+        let mut twins = twins((mine, &my_list), (theirs, &their_list), kind);
+        // Two users who each take the next number make two records, which both stay.
+        twins.retain(|index, twin| {
+            let is_one = mine[*index].equals(&theirs[*twin])
+                || self.records.follow(&mine[*index], Some("0")).is_some();
+            if !is_one {
+                self.report_at(
+                    *index,
+                    Versions { base: None, mine: Some(&mine[*index]), theirs: Some(&theirs[*twin]) },
+                );
+            }
+            is_one
+        });
         let mut has_twin = vec![false; theirs.len()];
         for index in twins.values() {
             has_twin[*index] = true;

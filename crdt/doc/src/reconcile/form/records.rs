@@ -12,10 +12,10 @@ use crate::value::Value;
 use crate::value::convert::node::Node;
 
 /// The id of a record that is a member of a list or a map, as JSON. A field such as `assignee` only refers to a record.
-fn member_id(node: &Node, key: Option<&str>) -> Option<String> {
+fn member_id(node: &Node, key: Option<&str>, scope: IdScope) -> Option<String> {
     let (field, id) = id_of(node)?;
     let id = Value::from(id.clone());
-    let is_id = IdScope::Document.fields().any(|usual| usual == field);
+    let is_id = scope.fields().any(|usual| usual == field);
     (is_id && is_stored_by_id(key?, &id)).then(|| id.to_string())
 }
 
@@ -33,25 +33,25 @@ struct Index<'a>(SortedMap<String, Vec<Member<'a>>>);
 struct Ambiguous;
 
 impl<'a> Index<'a> {
-    fn of(value: &'a Node) -> Self {
+    fn of(value: &'a Node, scope: IdScope) -> Self {
         let mut index = Index::default();
-        index.add(value, None, None);
+        index.add(value, None, None, scope);
         index
     }
 
-    fn add(&mut self, node: &'a Node, key: Option<&str>, owner: Option<&str>) {
-        let id = member_id(node, key);
+    fn add(&mut self, node: &'a Node, key: Option<&str>, owner: Option<&str>, scope: IdScope) {
+        let id = member_id(node, key, scope);
         let inner_owner = id.as_deref().or(owner);
         match node {
             Node::Scalar(..) => {}
             Node::List(items, _) => {
                 for item in items {
-                    self.add(item, Some("0"), inner_owner);
+                    self.add(item, Some("0"), inner_owner, scope);
                 }
             }
             Node::Map(entries, ..) => {
                 for (key, entry) in entries {
-                    self.add(entry, Some(key), inner_owner);
+                    self.add(entry, Some(key), inner_owner, scope);
                 }
             }
         }
@@ -71,18 +71,20 @@ impl<'a> Index<'a> {
 /// The records of the base, the form and the document. Most forms add and remove nothing, and need no index.
 pub(super) struct Records<'a> {
     values: [&'a Node; 3],
+    scope: IdScope,
     indices: OnceCell<[Index<'a>; 3]>,
 }
 
 impl<'a> Records<'a> {
-    pub(super) fn of(base: &'a Node, mine: &'a Node, theirs: &'a Node) -> Self {
-        Records { values: [base, mine, theirs], indices: OnceCell::new() }
+    pub(super) fn of(values: [&'a Node; 3], scope: IdScope) -> Self {
+        Records { values, scope, indices: OnceCell::new() }
     }
 
     /// All versions of a record, wherever they are. `None` unless the base has it, and its id names only this record.
     pub(super) fn follow(&self, record: &Node, key: Option<&str>) -> Option<Versions<'a>> {
-        let id = member_id(record, key)?;
-        let [base, mine, theirs] = self.indices.get_or_init(|| self.values.map(Index::of));
+        let id = member_id(record, key, self.scope)?;
+        let [base, mine, theirs] =
+            self.indices.get_or_init(|| self.values.map(|value| Index::of(value, self.scope)));
         let like = record.to_value();
         let original = base.find(&id, &like).ok()??;
         let has_random_id = like.as_map()?.get(id_of(record)?.0)?.as_str().is_some_and(is_random);
