@@ -87,7 +87,7 @@ export function applyChanges(
   const now = readingOf(field, stored)
   // A deleted object reads as its defaults, which nobody has written.
   if (stored === undefined && isPlainObject(base) && field.fields !== undefined && !isEqual(base, now))
-    throw new Error('the object that the form has shown was deleted')
+    throw new Error('the record that the form has shown was deleted')
   const nothing = new Uint8Array()
   const packedBase: [Uint8Array, Uint8Array] =
     base === undefined ? [nothing, nothing] : packReading(field, base, isDeclared)
