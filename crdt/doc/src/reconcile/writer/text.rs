@@ -3,6 +3,7 @@
 use crdt_core::internal::sorted::SortedSet;
 
 use crate::api::edit::TextMut;
+use crate::matching::text::{diff_lines, diff_text};
 use crate::reconcile::part::{Formats, Part, formats};
 use crate::reconcile::plan::Pair;
 use crate::value::Scalar;
@@ -12,7 +13,19 @@ pub(crate) fn edit(text: &mut TextMut<'_>, pair: Pair<'_>) {
         text.set(string);
         set_marks(text, formats);
     } else if let Some(Scalar::Str(string)) = pair.new_scalar() {
-        text.set(string);
+        set_lines(text, string);
+    }
+}
+
+/// A write with edits in several places keeps the unchanged lines between them whole, and concurrent typing in its line.
+fn set_lines(text: &mut TextMut<'_>, new: &str) {
+    let old = text.to_string();
+    let mut edits = diff_text(&old, new);
+    if edits.len() > 1 && old.contains('\n') {
+        edits = diff_lines(&old, new);
+    }
+    for (range, inserted) in edits {
+        text.replace(range, &inserted);
     }
 }
 

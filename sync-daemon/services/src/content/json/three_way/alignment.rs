@@ -107,23 +107,32 @@ impl<'v> Alignment<'v> {
         }
     }
 
+    /// Whether the other side's edit of an element of the base may be meant for something else than what continues it here.
+    pub(super) fn may_misplace_edit(&self, index: usize) -> bool {
+        let (old, Some(new)) = (&self.old[index], self.version(index)) else { return false };
+        // A line that has lost most of its words may be another one in the same place, unless there is only that place.
+        let has_other_places = old.as_block().is_some() && self.old.len() + self.new.len() > 2;
+        let is_replaced = !self.is_sure(old, new) && has_other_places && is_rewritten(old, new);
+        is_replaced || self.is_ambiguous(index)
+    }
+
+    fn is_sure(&self, old: &Part, new: &Part) -> bool {
+        self.is_certain || self.id(old).is_some_and(|id| Some(id) == self.id(new))
+    }
+
     /// Whether another element could just as well continue this one of the base, so that an edit of it may be meant for that.
     ///
     /// If a row is added above "2 | Tom | done" and all are renumbered, both "2 | Ian | done" and "3 | Tom | done" differ from
     /// it in one cell.
     pub(super) fn is_ambiguous(&self, index: usize) -> bool {
-        let Some(target) = self.targets[index].filter(|_| !self.is_certain) else { return false };
+        let Some(target) = self.targets[index] else { return false };
         let (old, new) = (&self.old[index], &self.new[target]);
-        if self.id(old).is_some_and(|id| Some(id) == self.id(new)) {
+        if self.is_sure(old, new) {
             return false;
         }
         let changes = self.changes.get_or_init(|| Changes::of(self));
         if old == new {
             return changes.has_twin[index];
-        }
-        // A line that has lost most of its words may be another one in the same place, unless there is only that place.
-        if old.as_block().is_some() && self.old.len() + self.new.len() > 2 && is_rewritten(old, new) {
-            return true;
         }
         let run_of = |position: usize, range: fn(&Gap) -> &Range<usize>| {
             let run = changes.runs.get(changes.runs.partition_point(|run| range(run).end <= position));
@@ -239,18 +248,47 @@ fn without_number(element: &Part) -> String {
 
 fn match_blocks(old: &[Part], new: &[Part]) -> Vec<ElementMatch> {
     let (old_passages, new_passages) = (passages(old), passages(new));
-    let mut matches = match_passages(&old_passages, &new_passages, &[]);
-    let first = Alignment::of_matches(old, new, matches.clone());
-    let is_removed = |index: usize| first.targets.get(index) == Some(&None);
-    for (to, matched) in matches.iter_mut().enumerate() {
-        let (ElementMatch::Kept(from) | ElementMatch::Moved(from)) = *matched else { continue };
-        // A block that is rewritten beside a removed one may be a summary of both.
-        let adjoins_removal = is_removed(from + 1) || from.checked_sub(1).is_some_and(is_removed);
-        if adjoins_removal && new_passages[to].id.is_empty() && is_rewritten(&old[from], &new[to]) {
-            *matched = ElementMatch::New;
+    let mut sources =
+        Vec::from_iter(match_passages(&old_passages, &new_passages, &[]).into_iter().map(source));
+    let is_sure = |from: usize, to: usize| {
+        let (old, new) = (&old_passages[from], &new_passages[to]);
+        // A line such as "}" says little about its neighbours.
+        let has_words = new
+            .content
+            .as_ref()
+            .and_then(Value::as_str)
+            .is_some_and(|text| text.contains(char::is_alphanumeric));
+        !new.id.is_empty() && old.id == new.id || has_words && old.content == new.content
+    };
+    let sure = Vec::from_iter((0..new.len()).map(|to| sources[to].filter(|from| is_sure(*from, to))));
+    let mut is_removed = vec![true; old.len()];
+    for from in sources.iter().flatten() {
+        is_removed[*from] = false;
+    }
+
+    for gap in gaps(&with_moves(&sure, old.len()), old.len(), &|_, _| true) {
+        for to in gap.new.filter(|to| sure[*to].is_none()) {
+            let Some(from) = sources[to] else { continue };
+            // A block that is rewritten beside a removed one may be a summary of both.
+            let adjoins_removal = is_removed[from.saturating_sub(1)..old.len().min(from + 2)].contains(&true);
+            // A line that only resembles one elsewhere must not make those in between seem to have moved.
+            if !gap.old.contains(&from) || adjoins_removal && is_rewritten(&old[from], &new[to]) {
+                sources[to] = None;
+            }
         }
     }
-    matches
+    with_moves(&sources, old.len())
+}
+
+fn source(matched: ElementMatch) -> Option<usize> {
+    if let ElementMatch::Kept(from) | ElementMatch::Moved(from) = matched { Some(from) } else { None }
+}
+
+/// Finds the fewest elements that have to move, by matching their indices in the old list.
+fn with_moves(sources: &[Option<usize>], old_len: usize) -> Vec<ElementMatch> {
+    let number = |index: usize| Value::from(index as i64);
+    let new = sources.iter().enumerate().map(|(to, from)| number(from.unwrap_or(old_len + to)));
+    match_elements(&Vec::from_iter((0..old_len).map(number)), &Vec::from_iter(new))
 }
 
 fn passages(blocks: &[Part]) -> Vec<Passage> {

@@ -44,8 +44,8 @@ impl<'v> Lists<'v> {
     fn is_edit_in_doubt(&self, index: usize) -> bool {
         let [base, written, current] = self.versions(index);
         written != current
-            && (written != base && self.theirs.is_ambiguous(index)
-                || current != base && self.ours.is_ambiguous(index))
+            && (written != base && self.theirs.may_misplace_edit(index)
+                || current != base && self.ours.may_misplace_edit(index))
     }
 
     /// Whether both sides have the elements that both have kept in the same order.

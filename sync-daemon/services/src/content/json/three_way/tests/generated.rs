@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdt::sync::Kind;
 use fastrand::Rng;
 use serde_json::{Value as Json, json};
+use unicode_segmentation::UnicodeSegmentation;
 
 use super::{ALL, NODES, page, race, table, text};
 
@@ -147,13 +148,30 @@ impl Side {
                 _ => side.lines.insert(index + rng.usize(..2), genre.line(rng, id)),
             }
         }
+        // A new line that resembles the deleted one in its place is an edit of that, for all that anyone can tell.
+        if side.deleted.iter().any(|id| side.in_place_of(*id).any(|new| resembles(genre, &base[*id], new))) {
+            return Side::draw(rng, genre, base, first_id);
+        }
         side.edits.retain(|(id, slot), new| base[*id].slots[*slot] != *new && !side.deleted.contains(id));
         side
+    }
+
+    /// The new lines between the neighbours of a deleted one.
+    fn in_place_of(&self, id: usize) -> impl Iterator<Item = &Line> {
+        let start = self.lines.iter().rposition(|line| line.id < id).map_or(0, |index| index + 1);
+        self.lines[start..].iter().take_while(|line| line.id >= ADDED)
     }
 
     fn touched(&self) -> BTreeSet<usize> {
         self.edits.keys().map(|(id, _)| *id).chain(self.deleted.iter().copied()).collect()
     }
+}
+
+/// Whether a line has at least half of the words of an old one.
+fn resembles(genre: Genre, old: &Line, new: &Line) -> bool {
+    let texts = [old, new].map(|line| genre.render(line));
+    let [old, new] = texts.each_ref().map(|text| BTreeSet::from_iter(text.unicode_words()));
+    2 * old.intersection(&new).count() >= old.len()
 }
 
 /// The pages that are right, as the lines of both sides in their order; none if the write has to be refused.
@@ -261,7 +279,7 @@ fn no_page_is_wrong_and_few_edits_of_different_lines_conflict() {
         wrong.len(),
         refused.len()
     );
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     // A short run leaves room for chance.
-    assert!(refused.len() <= (apart / 100).max(8), "{}", refused.join("\n"));
+    let has_few_conflicts = refused.len() <= (apart / 100).max(8);
+    assert!(wrong.is_empty() && has_few_conflicts, "{}", [wrong, refused].concat().join("\n"));
 }
