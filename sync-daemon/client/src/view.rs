@@ -17,11 +17,14 @@ pub(crate) struct View<T> {
     hides_all_unfit: bool,
 }
 
+/// The app's value, and the parts that it leaves out.
+type Hydrated<T> = (Arc<T>, Vec<Unfit>);
+
 #[derive(Debug)]
 struct State<T> {
     /// The content, or the reason why there is none.
     value: Result<Value, String>,
-    hydrated: Option<Result<(Arc<T>, Vec<Unfit>), ValueError>>,
+    hydrated: Option<Result<Hydrated<T>, ValueError>>,
     /// Marking `hydrated` leaves the cost of dropping it to the next reader.
     is_outdated: bool,
     /// Whether the app may have seen a list without some of its elements.

@@ -84,7 +84,11 @@ async fn records_of_a_new_variant_are_hidden_listed_and_kept() {
     let cards = board.update(|board| Ok(std::mem::take(&mut board.cards))).await.unwrap();
     assert_eq!(stored(&board, "/cards").await, json!([poll("a"), poll("c")]));
     let first = cards[0].clone();
-    board.update(|board| Ok(board.cards.push(first))).await.unwrap();
+    let pushed = board.update(|board| {
+        board.cards.push(first);
+        Ok(())
+    });
+    pushed.await.unwrap();
     assert_eq!(stored(&board, "/cards").await, json!([poll("a"), poll("c"), plain("b")]));
 }
 

@@ -36,7 +36,8 @@ mod page;
 mod sentences;
 mod shown;
 mod tables;
-#[cfg(all(test, feature = "gateways"))]
+#[cfg(test)]
+#[cfg(feature = "gateways")]
 mod tests;
 mod words;
 
