@@ -287,7 +287,6 @@ impl JsonOptions {
     }
 
     /// Whether a rule applies to the value at which the patterns start.
-    #[cfg(feature = "gateways")]
     pub(super) fn selects(&self, wanted: Rule) -> bool {
         self.own_rules().any(|rule| *rule == wanted)
     }

@@ -23,10 +23,12 @@
 //! | `alignment.rs`, `tables.rs` | which element of a list, and which column, continues which |
 //! | `moves.rs`, `cuts.rs` | values that have gone to another place, and lines that were split or joined |
 //! | `merge.rs`, `lists.rs`, `sentences.rs` | what of the write stays, and the page that this predicts |
+//! | `halves.rs` | changes that must be left out together, because words have gone from one to the other |
 //! | `page.rs` | compares that page with the trial |
 
 mod alignment;
 mod cuts;
+mod halves;
 mod letters;
 mod lines;
 mod lists;

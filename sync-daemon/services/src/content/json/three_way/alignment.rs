@@ -185,6 +185,16 @@ impl Changes {
                 has_twin[index] = true;
             }
         }
+        // If two sections with equal lines have changed places, only their headings seem to have moved.
+        if (0..old.len()).any(|index| old[index].as_block().is_some() && alignment.has_moved(index)) {
+            let mut firsts = BTreeMap::new();
+            for (index, line) in old.iter().enumerate() {
+                let first = *firsts.entry(line.digest()).or_insert(index);
+                if first != index {
+                    (has_twin[first], has_twin[index]) = (true, true);
+                }
+            }
+        }
         let old = WordIndex::of(old, runs.iter().map(|run| run.old.clone()));
         let new = WordIndex::of(new, runs.iter().map(|run| run.new.clone()));
         Changes { runs, old, new, has_twin }

@@ -26,7 +26,7 @@ pub(super) fn cut(base: &[Part], sides: &[Alignment<'_>; 2]) -> Option<[Vec<Part
     let (mut in_base, mut in_sides) = (Cuts::new(), [Cuts::new(), Cuts::new()]);
     for (own, other) in [(0, 1), (1, 0)] {
         let side = &sides[own];
-        let is_edited = |index: usize| sides[other].version(index).is_some_and(|line| *line != base[index]);
+        let is_edited = |index: usize| sides[other].version(index) != Some(&base[index]);
         for index in 0..base.len() {
             let Some(target) = side.target(index).filter(|target| side.list()[*target] != base[index]) else {
                 continue;

@@ -55,6 +55,29 @@ impl<'v> Lists<'v> {
         BTreeMap::from_iter(targets).values().is_sorted()
     }
 
+    /// Whether a new line in a gap of one side belongs to lines that the `other` side has moved or removed.
+    fn is_left_behind(&self, line: &Part, gap: &Gap, other: &Alignment<'_>) -> bool {
+        let Some(before) = gap.old.start.checked_sub(1).filter(|_| self.kind == ListKind::Lines) else {
+            return false;
+        };
+        let after = Some(gap.old.end).filter(|after| *after < self.base.len());
+        if other.has_moved(before) || after.is_some_and(|after| other.has_moved(after)) {
+            return true;
+        }
+        let depth = |line: &Part| line.as_block().map_or(0, |block| block.within.len());
+        let is_child = depth(line) > depth(&self.base[before]) && depth(&self.base[before]) > 0;
+        is_child && other.target(before).is_none()
+    }
+
+    /// Whether the write leaves the place of an element that others have added in doubt. `around` is what lies between
+    /// the elements that both sides have left in place.
+    fn is_their_addition_in_doubt(&self, index: usize, around: &Gap) -> bool {
+        let gaps = self.theirs.gaps();
+        let own = &gaps[gaps.partition_point(|gap| gap.new.end <= index)];
+        self.is_left_behind(&self.theirs.list()[index], own, &self.ours)
+            || is_place_in_doubt(self.base, &self.ours, around)
+    }
+
     /// What others have added at the place of one of our gaps.
     fn their_additions(&self, gap: &Gap) -> Vec<&'v Part> {
         let added = self.theirs.gaps_at(&gap.old).iter().flat_map(|gap| self.theirs.added(gap));
@@ -237,7 +260,8 @@ impl Merge<'_> {
                 !is_data && ours.iter().any(|line| shared.contains(&line.digest()) && has_words(line));
             let are_rivals =
                 !theirs.is_empty() && (is_replaced_twice || shares_line || lists.kind == ListKind::Cells);
-            if are_rivals || is_place_in_doubt(lists.base, &lists.theirs, gap) {
+            let is_left_behind = lists.is_left_behind(ours[0], gap, &lists.theirs);
+            if are_rivals || is_left_behind || is_place_in_doubt(lists.base, &lists.theirs, gap) {
                 return None;
             }
         }
@@ -326,8 +350,10 @@ impl Merge<'_> {
             for index in their_next..their_end {
                 let element = &lists.theirs.list()[index];
                 match lists.theirs.matches()[index] {
-                    ElementMatch::New if is_place_in_doubt(lists.base, &lists.ours, &gap) => {
-                        page.add(Page::new(Expected::Nothing))
+                    ElementMatch::New if lists.is_their_addition_in_doubt(index, &gap) => {
+                        let follows_move = gap.old.clone().any(|index| lists.ours.has_moved(index));
+                        let causes = Vec::from_iter(follows_move.then_some(Cause::Moves));
+                        page.add(Page { expected: Expected::Nothing, causes })
                     }
                     ElementMatch::New => {
                         let added = self.below(&gap.old.start.to_string(), Some(element), |it| {

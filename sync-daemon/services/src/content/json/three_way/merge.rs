@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use json_patch::jsonptr::PointerBuf;
 
 use super::super::JsonOptions;
-use super::lines;
+use super::super::options::Rule;
 use super::moves::{Moves, Name, Side, Site};
 use super::page::{Cause, Expected, Page};
 use super::sentences::Sentences;
 use super::shown::{Block, Content, ListKind, Part, Shown, hash};
 use super::tables::Columns;
-use super::{Conflict, Snapshot};
+use super::{Conflict, MAX_ROUNDS, Snapshot, halves, lines};
 
 /// What the base, the write and the document have in one place.
 pub(super) type Versions<'v> = [Option<&'v Part>; 3];
@@ -45,15 +45,35 @@ pub(super) struct Merge<'m> {
     moves: Moves,
     /// The changes that are to be taken back, and whether a trial has shown that.
     refused: BTreeMap<Cause, bool>,
+    /// The words that an earlier pass has lost or repeated. Every change that carries one is taken back.
+    misplaced: BTreeSet<String>,
     pub(super) pass: Pass,
 }
 
 impl<'m> Merge<'m> {
     pub(super) fn new(versions: [&'m Snapshot; 3], options: &'m JsonOptions) -> Self {
-        Merge { versions, options, moves: Moves::default(), refused: BTreeMap::new(), pass: Pass::default() }
+        let (moves, refused, misplaced, pass) = Default::default();
+        Merge { versions, options, moves, refused, misplaced, pass }
     }
 
     pub(super) fn run(&mut self) -> Outcome {
+        for _ in 0..MAX_ROUNDS {
+            let outcome = self.run_with_moves();
+            // The rest of a write with conflicts is only made on request.
+            let is_partial = self.options.skips_conflicts() && !self.pass.conflicts.is_empty();
+            let Some(rest) = outcome.kept.as_ref().filter(|_| is_partial) else { return outcome };
+            let [base, written, _] = self.versions;
+            let misplaced = halves::misplaced_words([&base.shown, &written.shown, rest]);
+            if misplaced.is_empty() {
+                return outcome;
+            }
+            self.misplaced.extend(misplaced);
+            self.refuse_moves();
+        }
+        self.take_back(None)
+    }
+
+    fn run_with_moves(&mut self) -> Outcome {
         // The two halves of a move lie anywhere, so a pass that finds or refuses one is repeated.
         loop {
             let refuses_moves = self.is_refused(Cause::Moves);
@@ -76,6 +96,16 @@ impl<'m> Merge<'m> {
 
     pub(super) fn is_refused(&self, cause: Cause) -> bool {
         self.refused.contains_key(&cause)
+    }
+
+    /// Whether the write's change of the present place is the other half of one that has been taken back.
+    fn is_half(&self, [base, written, _]: Versions<'_>) -> bool {
+        halves::carries(&self.misplaced, base, written)
+    }
+
+    /// Whether writing 0 to the present counter resets it, instead of subtracting what the writer has seen.
+    fn resets_counter(&self) -> bool {
+        !self.options.is_declared() || self.options.at(&self.pass.path).selects(Rule::Resettable)
     }
 
     /// Names the write's change of the present place alike in every pass.
@@ -141,7 +171,8 @@ impl<'m> Merge<'m> {
                 if base == Some(written) {
                     return self.both(base, written, current);
                 }
-                if self.is_refused(cause) {
+                let has_entries = matches!(written.content(), Content::Map(_) | Content::List(..));
+                if self.is_refused(cause) || !has_entries && self.is_half(versions) {
                     return self.refuse(versions);
                 }
                 let Outcome { kept, page } = self.both(base, written, current);
@@ -158,7 +189,9 @@ impl<'m> Merge<'m> {
         let outcome = |expected| Outcome { kept: Some(written.clone()), page: Page::new(expected) };
         match (base.map(|base| base.content()), written.content(), current.content()) {
             // Two equal increments are two changes, but two resets are one.
-            (_, Content::Counter(ours), Content::Counter(theirs)) if (*ours, *theirs) != (0, 0) => {
+            (_, Content::Counter(ours), Content::Counter(theirs))
+                if (*ours, *theirs) != (0, 0) || !self.resets_counter() =>
+            {
                 let start = base.and_then(|base| base.to_value().as_i64()).unwrap_or_default();
                 outcome(Expected::Exactly(Shown::new(Content::Counter(
                     theirs.wrapping_add(ours.wrapping_sub(start)),
@@ -177,6 +210,10 @@ impl<'m> Merge<'m> {
             _ if written == current => self.take_back(base),
             (Some(Content::Block(old)), Content::Block(ours), Content::Block(theirs)) => {
                 self.block(versions, [old, ours, theirs])
+            }
+            // If the write copies this line, the copy still has the marks that others have removed.
+            (Some(Content::Words(old)), _, Content::Words(theirs)) if base == Some(written) => {
+                outcome(Sentences::new([old, old, theirs]).predict())
             }
             _ if base == Some(written) => {
                 Outcome { kept: base.cloned(), ..self.addition(Side::Theirs, current) }
@@ -260,6 +297,9 @@ impl<'m> Merge<'m> {
                 Site { path: self.pass.path.clone(), value: part.clone(), other: None },
             );
         }
+        if side == Side::Ours && self.is_half(versions) {
+            return self.refuse(versions);
+        }
         if let Some([old, _]) = self.moves.of(side, part).cloned() {
             return match side {
                 Side::Theirs => Outcome { kept: None, ..self.follow(&old) },
@@ -305,6 +345,7 @@ impl<'m> Merge<'m> {
             |version: usize| name.is_some_and(|name| self.versions[version].trash.contains(&name));
         let (cause, absent) = (self.cause(versions), Page::of(None));
         match (written, current, ours, theirs) {
+            _ if self.is_half(versions) => None,
             (None, Some(_), Some(_), _) if self.is_refused(Cause::Moves) => None,
             (None, Some(_), Some(_), _) => Some(Outcome { kept: None, page: absent.because(Cause::Moves) }),
             (None, Some(current), None, _) => {

@@ -45,17 +45,29 @@ pub(super) struct ExpectedLetter {
     letter: Letter,
     /// It must have these marks, and may have others.
     marks: Vec<String>,
+    /// It must not have these.
+    removed: Vec<String>,
 }
 
 impl ExpectedLetter {
     pub(super) fn new(letter: &Letter, marks: Vec<String>) -> Self {
-        ExpectedLetter { letter: letter.clone(), marks }
+        ExpectedLetter { letter: letter.clone(), marks, removed: Vec::new() }
+    }
+
+    /// A letter of the base, with the changes that the two sides have made to its marks.
+    pub(super) fn merged(letter: &Letter, sides: [&Letter; 2]) -> Self {
+        let marks = sides.iter().flat_map(|side| side.marks());
+        let added = marks.filter(|mark| !letter.marks().contains(mark));
+        let is_removed = |mark: &&String| sides.iter().any(|side| !side.marks().contains(mark));
+        let removed = letter.marks().iter().filter(is_removed).cloned().collect();
+        ExpectedLetter { letter: letter.clone(), marks: added.cloned().collect(), removed }
     }
 
     fn fits(&self, actual: &Letter) -> bool {
         let is_same =
             self.letter.character() == actual.character() && self.letter.object() == actual.object();
-        is_same && self.marks.iter().all(|mark| actual.marks().contains(mark))
+        let has = |mark: &String| actual.marks().contains(mark);
+        is_same && self.marks.iter().all(has) && !self.removed.iter().any(has)
     }
 }
 

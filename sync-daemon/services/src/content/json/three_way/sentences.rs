@@ -170,8 +170,16 @@ impl Sentences {
             && written.iter().any(|word| starts_alphanumeric(word) && current.contains(word))
     }
 
-    /// Whether a hunk adds, removes or replaces whole sentences or objects.
+    /// Whether a hunk adds, removes or replaces whole sentences or objects, or adds whole lines to a code block.
     fn is_whole(&self, side: &Edited, hunk: &Hunk) -> bool {
+        let is_break = |word: Option<&String>| word.is_none_or(|word| word == "\n");
+        let new = side.words.get(hunk.new.clone());
+        let (before, after) = self.base.get(0..self.base.len()).split_at(hunk.old.start);
+        let adds_lines = is_break(new.first()) && is_break(after.first())
+            || is_break(before.last()) && is_break(new.last());
+        if hunk.old.is_empty() && adds_lines {
+            return true;
+        }
         let starts_sentence = self.base.is_finished(0..hunk.old.start);
         starts_sentence && self.base.is_finished(hunk.old.clone()) && side.words.is_finished(hunk.new.clone())
     }
@@ -204,9 +212,7 @@ impl Sentences {
                 self.ours.words.letters(*written..written + 1),
             ];
             for (offset, letter) in self.base.letters(index..index + 1).iter().enumerate() {
-                let marks = versions.iter().flat_map(|version| version[offset].marks());
-                let added = marks.filter(|mark| !letter.marks().contains(mark));
-                letters.push(ExpectedLetter::new(letter, added.cloned().collect()));
+                letters.push(ExpectedLetter::merged(letter, versions.map(|version| &version[offset])));
             }
         }
         Expected::Words(letters, insertions)

@@ -12,13 +12,23 @@ pub(super) struct Columns {
     /// The number of columns in the base.
     width: usize,
     matches: Vec<ElementMatch>,
+    /// Whether a column has a new header and other contents in every row, so that it may be another one.
+    has_replacement: bool,
 }
 
 impl Columns {
     /// `None` if the side has removed the first row.
     pub(super) fn of(base: &[Part], rows: &Alignment<'_>) -> Option<Columns> {
         let (old, new) = (base.first()?.elements(), rows.version(0)?.elements());
-        Some(Columns { width: old.len(), matches: match_cells(old, new) })
+        let matches = match_cells(old, new);
+        let kept_rows =
+            Vec::from_iter((0..base.len()).filter_map(|row| Some((&base[row], rows.version(row)?))));
+        let is_replaced = |(to, matched): (usize, &ElementMatch)| {
+            let (ElementMatch::Kept(from) | ElementMatch::Moved(from)) = *matched else { return false };
+            kept_rows.iter().all(|(old, new)| old.elements().get(from) != new.elements().get(to))
+        };
+        let has_replacement = kept_rows.len() > 1 && matches.iter().enumerate().any(is_replaced);
+        Some(Columns { width: old.len(), matches, has_replacement })
     }
 
     fn are_changed(&self) -> bool {
@@ -51,6 +61,9 @@ pub(super) fn align_cells<'v>(old: &'v [Part], new: &'v [Part], columns: Option<
 
 /// What becomes of a row that one side has added, if the other has changed the columns.
 pub(super) fn with_other_columns(row: &Part, [own, other]: [Option<&Columns>; 2]) -> Option<Expected> {
+    if other?.has_replacement {
+        return Some(Expected::Nothing);
+    }
     let other = other.filter(|columns| columns.are_changed())?;
     let cells = row.elements();
     let Some(block) =

@@ -32,14 +32,23 @@ fn create(kind: Kind, author: u128, content: &Json) -> AnyDoc {
 }
 
 /// The rich view after the write, or `None` for a conflict. The id of the `person` decides ties.
-fn race(kind: Kind, person: u128, [base, current, written]: [&Json; 3]) -> Option<Json> {
+fn race(kind: Kind, person: u128, versions: [&Json; 3]) -> Option<Json> {
+    race_with(kind, person, versions, &options(kind))
+}
+
+fn race_with(
+    kind: Kind,
+    person: u128,
+    [base, current, written]: [&Json; 3],
+    rules: &JsonOptions,
+) -> Option<Json> {
     let mut doc = create(kind, person, base);
     let mut fork = AnyDoc::create(kind, ReplicaId::from_u128(2)).unwrap();
     fork.apply(&doc.delta_since(fork.version())).unwrap();
     // An editor gives each new block a marker of its own.
     write(&mut doc, 2, &JsonEdit::Put(current.clone()), &options(kind).with_own_markers(true)).unwrap();
     let before = doc.rich_value();
-    match write_on(&mut doc, &mut fork, 3, &JsonEdit::Put(written.clone()), &options(kind), &mut |_| true) {
+    match write_on(&mut doc, &mut fork, 3, &JsonEdit::Put(written.clone()), rules, &mut |_| true) {
         Ok(_) => Some(convert::to_json(doc.rich_value())),
         Err(error) => {
             assert_eq!((error.kind(), doc.rich_value()), (JsonErrorKind::Conflict, before), "{error}");
@@ -68,6 +77,32 @@ fn page(lines: &str) -> Json {
         None => paragraph(line),
     };
     json!({"page": node("doc", lines.split('\n').map(block))})
+}
+
+/// A page with one code block.
+fn code(text: &str) -> Json {
+    json!({"page": node("doc", [node("codeBlock", [json!({"type": "text", "text": text})])])})
+}
+
+/// A page with one list. A line that starts with a space is a child of the item above it.
+fn outline(lines: &str) -> Json {
+    let lines = Vec::from_iter(lines.split('\n'));
+    let item = |lines: &[&str]| {
+        let children = lines[1..].iter().map(|line| node("listItem", [paragraph(line.trim())]));
+        let list = (lines.len() > 1).then(|| node("bulletList", children));
+        node("listItem", [paragraph(lines[0])].into_iter().chain(list))
+    };
+    let items = lines.chunk_by(|_, next| next.starts_with(' ')).map(item);
+    json!({"page": node("doc", [node("bulletList", items)])})
+}
+
+/// A page with one line, which is a heading after "# ", and bold after "*".
+fn styled(line: &str) -> Json {
+    let mut run = json!({"type": "text", "text": line.trim_start_matches(['#', ' ', '*'])});
+    if line.contains('*') {
+        run["marks"] = json!([{"type": "bold"}]);
+    }
+    json!({"page": node("doc", [node(if line.starts_with('#') { "heading" } else { "paragraph" }, [run])])})
 }
 
 /// A table with a row for each line, and "|" between its cells.
@@ -111,13 +146,26 @@ const CASES: &[Case] = &[
     (ALL, text, ["a\nb\nc", "a\nb x\nc", "a\nc", CONFLICT]),
     (ALL, text, ["a\nstep\nb", "a\nstep one\nb", "a\nstep\nstep\nb", CONFLICT]),
     (ALL, text, ["1. Mix\n2. Bake", "1. Mix\n2. Bake well", "1. Mix\n2. Stir\n3. Bake", CONFLICT]),
+    (NODES, code, ["a()\nb()\nc()", "a()\nx()\nb()\nc()", "a()\nb()\nc()\ny()", "a()\nx()\nb()\nc()\ny()"]),
+    // Lines whose neighbours have gone elsewhere
+    (ALL, text, ["Fruit\napple\nTools\nsaw", "Fruit\napple\npear\nTools\nsaw", "Tools\nsaw\nFruit\napple", CONFLICT]),
+    (ALL, text, ["Fruit\napple\nTools\nsaw", "Tools\nsaw\nFruit\napple", "Fruit\napple\npear\nTools\nsaw", CONFLICT]),
+    (ALL, text, ["Ada\nto do\nBen\nto do", "Ada\nto do soon\nBen\nto do", "Ben\nto do\nAda\nto do", CONFLICT]),
+    (NODES, outline, ["Pack\nShop\nCook", "Pack\nShop\n Milk\nCook", "Pack\nCook", CONFLICT]),
+    (NODES, outline, ["Pack\nShop\nCook", "Pack\nCook", "Pack\nShop\n Milk\nCook", CONFLICT]),
+    (ALL, text, ["One a.\nTwo b.\nEnd", "One a.\nEnd", "One a. Two b.\nEnd", CONFLICT]),
+    (ALL, text, ["One a.\nTwo b.\nEnd", "One a. Two b.\nEnd", "One a.\nEnd", CONFLICT]),
     // Blocks that a Doc changes in place, and Yjs by a copy
     (DOC, page, ["One.\nTwo.", "One.\nTwo more.", "One.\n- Two.", "One.\n- Two more."]),
     (YJS, page, ["One.\nTwo.", "One.\nTwo more.", "One.\n- Two.", CONFLICT]),
     (DOC, page, ["One a.\nTwo b.", "One a.\nTwo x b.", "One a. Two b.", "One a. Two x b."]),
     (DOC, page, ["One a. Two b.", "One a. Two x b.", "One a.\nTwo b.", "One a.\nTwo x b."]),
     (YJS, page, ["One a. Two b.", "One a. Two x b.", "One a.\nTwo b.", CONFLICT]),
+    (DOC, styled, ["*Plan", "Plan", "# *Plan", "# Plan"]),
+    (YJS, styled, ["*Plan", "Plan", "# *Plan", CONFLICT]),
     // Tables
+    (NODES, table, ["Item|Price\nTent|120", "Item|Price\nTent|120\nLamp|30", "Item|Stock\nTent|4", CONFLICT]),
+    (NODES, table, ["Item|Price\nTent|120", "Item|Price\nTent|120\nLamp|30", "Item|Cost\nTent|120", "Item|Cost\nTent|120\nLamp|30"]),
     (NODES, table, ["a|b|c\nAda||", "a|b|c\nAda|Rome|", "a|b|c\nAda||May", "a|b|c\nAda|Rome|May"]),
     (NODES, table, ["Item|Price\nTent|120", "Item|Price\nTent|99", "Item|Stock|Price\nTent|4|120", "Item|Stock|Price\nTent|4|99"]),
     (DOC, table, ["Item|Price\nTent|120", "Item|Price\nTent|120\nLamp|30", "Item|Stock|Price\nTent|4|120", "Item|Stock|Price\nTent|4|120\nLamp||30"]),
@@ -141,14 +189,52 @@ const CASES: &[Case] = &[
         r#"{"l":[{"type":"text","text":"Yes"},{"type":"text","text":"hi"},{"type":"text","text":"No"}]}"#]),
 ];
 
+/// These writes leave out their conflicts. Each also changes something else, which is made.
+#[rustfmt::skip]
+const PARTIAL_CASES: &[Case] = &[
+    // A join, a split and a moved sentence
+    (ALL, text, ["Fee is 10.\nPay soon.\n\nEnd", "Fee is 12.\nPay soon.\n\nEnd", "Fee is 15. Pay soon.\n\nThe End", "Fee is 12.\nPay soon.\n\nThe End"]),
+    (ALL, text, ["Fee is 10. Pay soon.\n\nEnd", "Fee is 10. Pay now.\n\nEnd", "Fee is 10.\nDo pay soon.\n\nThe End", "Fee is 10. Pay now.\n\nThe End"]),
+    (ALL, text, ["Hi all. Pay soon.\nMid\nBye now.\nEnd", "Hi all. Pay today.\nMid\nBye now.\nEnd", "Hi all.\nMid\nBye now. Pay soon.\nThe End",
+        "Hi all. Pay today.\nMid\nBye now.\nThe End"]),
+    // A record that goes into a deleted one
+    (ALL, data, [r#"{"a":[{"id":"x"}],"b":{"l":[]}}"#, r#"{"a":[{"id":"x"}]}"#, r#"{"a":[],"b":{"l":[{"id":"x"}]},"n":1}"#, r#"{"a":[{"id":"x"}],"n":1}"#]),
+];
+
 #[test]
 fn each_case_has_its_outcome() {
+    check_cases(CASES, options);
+}
+
+#[test]
+fn both_halves_of_a_change_are_left_out_together() {
+    check_cases(PARTIAL_CASES, |kind| options(kind).skip_conflicts());
+}
+
+#[test]
+fn two_decrements_to_zero_both_count_unless_they_are_resets() {
+    let versions = [r#"{"votes":1}"#, r#"{"votes":0}"#, r#"{"votes":0}"#].map(data);
+    let declared = options(Kind::DOC).declared();
+    for (rules, votes) in [(declared.clone(), -1), (declared.resettable("/data/votes"), 0)] {
+        let mut doc = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).unwrap();
+        let [base, current, written] = versions.clone().map(JsonEdit::Put);
+        write(&mut doc, 1, &base, &rules).unwrap();
+        let mut fork = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(2)).unwrap();
+        fork.apply(&doc.delta_since(fork.version())).unwrap();
+        write(&mut doc, 2, &current, &rules).unwrap();
+        write_on(&mut doc, &mut fork, 3, &written, &rules, &mut |_| true).unwrap();
+        assert_eq!(convert::to_json(doc.value()), json!({"data": {"votes": votes}}));
+    }
+}
+
+fn check_cases(cases: &[Case], rules: fn(Kind) -> JsonOptions) {
     let mut failures = Vec::new();
-    for (kinds, form, case @ [base, current, written, outcome]) in CASES {
+    for (kinds, form, case @ [base, current, written, outcome]) in cases {
         for kind in *kinds {
             let expected = (*outcome != CONFLICT)
                 .then(|| convert::to_json(create(*kind, 1, &form(outcome)).rich_value()));
-            let actual = race(*kind, 1, [base, current, written].map(|version| form(version)).each_ref());
+            let versions = [base, current, written].map(|version| form(version));
+            let actual = race_with(*kind, 1, versions.each_ref(), &rules(*kind));
             if actual != expected {
                 failures.push(format!("{kind:?}: {case:?} gives {}", json!(actual)));
             }
