@@ -6,7 +6,6 @@ use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use super::{ConflictFinder, is_initial};
 use crate::changes::change::{Candidate, Conflict, Rule};
 use crate::matching::ids::{IdScope, read_id};
-use crate::state::nodes::NodeIdx;
 use crate::state::path::Path;
 use crate::value::Scalar;
 
@@ -39,7 +38,7 @@ impl ConflictFinder<'_> {
             }
             let mut by_list = SortedMap::<_, Vec<Record>>::new();
             for record in records {
-                by_list.entry(self.list_of(&record.1)).or_default().push(record.clone());
+                by_list.entry(self.parent_of(&record.1)).or_default().push(record.clone());
             }
             conflicts.extend(by_list.values().filter_map(|records| self.same_id_conflict(records)));
         }
@@ -50,7 +49,7 @@ impl ConflictFinder<'_> {
     /// record came with a parent of its own that the other author did not know.
     fn repeats_on_purpose(&self, records: &[Record]) -> bool {
         let Some(((first, first_path), others)) = records.split_first() else { return false };
-        let mut elsewhere = others.iter().filter(|(_, path)| self.list_of(path) != self.list_of(first_path));
+        let mut elsewhere = others.iter().filter(|(_, path)| self.parent_of(path) != self.parent_of(first_path));
         elsewhere.any(|(other, other_path)| {
             let owners = self.owner_id_of(first_path).zip(self.owner_id_of(other_path));
             let have_new_owners = owners.is_some_and(|(a, b)| a.1 != b.1 && self.are_rivals(a.0, b.0));
@@ -58,16 +57,19 @@ impl ConflictFinder<'_> {
         })
     }
 
-    /// The list that shows a record.
-    fn list_of(&self, record: &Path) -> Option<NodeIdx> {
+    /// The list or map that shows a container. One in a block of a loaded file has no node, and has never moved.
+    fn parent_of(&self, container: &Path) -> Option<Path> {
         let nodes = self.state.nodes();
-        Some(nodes.shown_in(nodes.number_at(record)?)?.parent)
+        match nodes.number_at(container) {
+            Some(node) => Some(nodes.path(nodes.shown_in(node)?.parent)),
+            None => container.parent().map(|(above, _)| above.into()),
+        }
     }
 
     /// The id of the nearest map around a record that has one.
     fn owner_id_of(&self, record: &Path) -> Option<(Dot, &Scalar)> {
-        let nodes = self.state.nodes();
-        nodes.shown_upwards(self.list_of(record)?).find_map(|above| self.id_of(&nodes.path(above)))
+        let mut around = std::iter::successors(self.parent_of(record), |above| self.parent_of(above));
+        around.find_map(|above| self.id_of(&above))
     }
 
     fn are_rivals(&self, a: Dot, b: Dot) -> bool {

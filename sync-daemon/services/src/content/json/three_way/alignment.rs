@@ -1,7 +1,7 @@
 //! [`Alignment`]: how the list of one side continues that of the base, and where that is uncertain.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use crdt::doc::{ElementMatch, Value, match_elements, match_elements_by};
@@ -287,7 +287,24 @@ fn match_blocks(old: &[Part], new: &[Part]) -> Vec<ElementMatch> {
             }
         }
     }
+    match_equal_leftovers(old, new, &mut sources);
     with_moves(&sources, old.len())
+}
+
+/// A "}" that was first matched with one elsewhere has lost its match by now, although it may not have changed at all.
+fn match_equal_leftovers(old: &[Part], new: &[Part], sources: &mut [Option<usize>]) {
+    let matched = BTreeSet::from_iter(sources.iter().flatten().copied());
+    for gap in gaps(&with_moves(sources, old.len()), old.len(), &|_, _| true) {
+        let mut free = BTreeMap::<u64, VecDeque<usize>>::new();
+        for from in gap.old.filter(|from| !matched.contains(from)) {
+            free.entry(old[from].digest()).or_default().push_back(from);
+        }
+        for to in gap.new {
+            if sources[to].is_none() {
+                sources[to] = free.get_mut(&new[to].digest()).and_then(VecDeque::pop_front);
+            }
+        }
+    }
 }
 
 fn source(matched: ElementMatch) -> Option<usize> {
