@@ -327,6 +327,42 @@ fn the_past_opens_between_any_edits() {
     }
 }
 
+/// The file does not say on which side of its old neighbours a new character hangs.
+#[test]
+fn insertions_at_one_place_have_the_order_of_the_whole_text() {
+    for seed in 0..20 * seeds().end {
+        let mut dice = Dice(seed);
+        let mut model = doc(1);
+        model.transact(0, |tx| tx.text("body").insert(0, &"x".repeat(5_000)));
+        // Typing backwards and forwards near the start gives those characters both kinds of parent.
+        for _ in 0..20 {
+            let at = dice.below(6);
+            model.transact(0, |tx| tx.text("body").replace(at..at + dice.below(2), "ab"));
+        }
+        let mut loaded = restored(&model, 6);
+        let mut writers = [2, 3, 4, 5].map(|author| model.fork(id(author)));
+        for letter in ('A'..='Z').map(String::from) {
+            let writer = &mut writers[dice.below(4)];
+            if dice.below(3) == 0 {
+                pull(writer, &model);
+            }
+            writer.transact(1, |tx| {
+                let mut text = tx.text("body");
+                let at = if dice.below(4) == 0 { text.len() - dice.below(2) } else { dice.below(4) };
+                text.insert(at, &letter.repeat(1 + dice.below(2)));
+            });
+            pull(&mut model, writer);
+            pull(&mut loaded, writer);
+            assert_eq!(loaded.value(), model.value(), "seed {seed}");
+            if dice.below(12) == 0 {
+                loaded = restored(&loaded, 6);
+            }
+        }
+        let nothing = VersionVector::new();
+        assert!(restored(&loaded, 6).delta_since(&nothing) == model.delta_since(&nothing), "seed {seed}");
+    }
+}
+
 #[test]
 fn erasure_and_collection_reach_a_closed_past() {
     for seed in seeds() {

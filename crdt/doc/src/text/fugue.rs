@@ -134,7 +134,7 @@ impl Core {
 impl Core {
     /// Whether some author can have seen these characters side by side. `None` is the start or the end of the text.
     /// A character whose insertion was garbage-collected has no recorded neighbours, and contradicts nothing.
-    fn can_be_adjacent(&self, left: Option<Id>, right: Option<Id>) -> bool {
+    pub(super) fn can_be_adjacent(&self, left: Option<Id>, right: Option<Id>) -> bool {
         let precedes = |a: Id, b: Id| self.sequence.order(a, b).is_some_and(Ordering::is_lt);
         let after_left = left.and_then(|left| self.log.origins(left).1);
         let before_right = right.and_then(|right| self.log.origins(right).0);

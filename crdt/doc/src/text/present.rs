@@ -5,6 +5,9 @@
 //! would in the whole text. A peer's insertion between two characters that are adjacent here has only one possible place,
 //! too. Only what follows a stub is unknown, so an insertion after the "d" or the "r" opens the past.
 //!
+//! Concurrent insertions between two such characters are ordered here as well. Only the past knows whether they are children
+//! of the left one or of the right one, but siblings with the same neighbours are sorted by their dots on either side.
+//!
 //! The methods of a [`Text`] use the whole text, unless they ask for less with one of the functions at the end of this file.
 
 use std::sync::OnceLock;
@@ -20,6 +23,9 @@ use super::representation::Representation;
 use super::sequence::chunk::Id;
 use super::{Text, TextPatch};
 use crate::compress::file_block::FileBlock;
+
+/// How many newer runs an insertion may pass before the whole text takes over, which can search among them.
+const MAX_PASSED_RUNS: usize = 256;
 
 #[derive(Clone, Debug)]
 pub(super) struct Present {
@@ -108,7 +114,7 @@ impl Present {
         let (core, pending) = self.text.edit();
         pending.settle(core);
         match op {
-            Op::Insert { left, right, .. } if self.are_adjacent(left, right) => {}
+            Op::Insert { left, right, .. } if self.were_adjacent(left, right) => {}
             Op::Insert { .. } => return None,
             Op::Delete { back: false, .. } => self.deleted += &self.visible_text_of(op.targets()?)?,
             Op::Delete { back: true, .. } => {
@@ -119,13 +125,27 @@ impl Present {
         self.write(at, op.len() as usize).apply(at, op, patches)
     }
 
-    fn are_adjacent(&self, left: Option<Dot>, right: Option<Dot>) -> bool {
+    /// Whether nothing lies between two characters except what is newer than the file.
+    fn were_adjacent(&self, left: Option<Dot>, right: Option<Dot>) -> bool {
         if left.is_some_and(|left| !self.knows_next(left)) {
             return false;
         }
         let core = self.text.core();
-        let behind = core.sequence.behind(left.and_then(|left| core.replicas.id(left)));
-        core.sequence.id(core.sequence.settle(behind)).map(|next| core.dot(next)) == right
+        let [left_id, right_id] = [left, right].map(|dot| core.replicas.id(dot?));
+        let mut here = core.sequence.behind(left_id);
+        for passed in 0..MAX_PASSED_RUNS {
+            here = core.sequence.settle(here);
+            let next = core.sequence.id(here);
+            if next.map(|next| core.dot(next)) == right {
+                // Forged neighbours are repaired with what the past knows of the left one.
+                return passed == 0 || core.can_be_adjacent(left_id, right_id);
+            }
+            if next.is_none_or(|next| core.forgotten.has(next)) {
+                return false;
+            }
+            here = core.sequence.behind_run(here, right_id);
+        }
+        false
     }
 
     /// Returns `None` unless all of these characters are visible.
