@@ -3,6 +3,7 @@
 mod copy;
 mod formatted;
 mod missing_parents;
+mod narrow;
 mod put;
 pub(super) mod restore;
 mod slot;

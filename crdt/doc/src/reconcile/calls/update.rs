@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::missing_parents;
+use super::narrow::{Versions, narrow};
 use crate::api::edit::MapMut;
 use crate::changes::undo::inverse::Inverses;
 use crate::matching::ids::changed_id;
@@ -260,26 +261,69 @@ impl Update<'_> {
         before: Result<Node, ValueError>,
         after: Result<Node, ValueError>,
     ) -> Result<(), ValueError> {
-        let keys = keys_of(self.path);
-        let changed = self.changed(map, &keys, before, after).map_err(|error| error.under_all(&keys))?;
-        let Some((node, mut carried)) = changed else { return Ok(()) };
+        let (keys, place) = (keys_of(self.path), map.keys_to(self.path));
+        let mut before = before.map_err(|error| error.under_all(&keys))?;
+        let mut after = self.with_shape(after, &|| place.clone()).map_err(|error| error.under_all(&keys))?;
+        // The change may be what makes the value fit its shape.
+        _ = self.shape.apply_at(&mut before, &|| place.clone());
+        let placed = self.shape.with_places_resolved(&mut after, &place);
+        let read = |value: &Value| self.reading(value, &|| place.clone());
+
+        if let Some(stored) = self.stored.as_ref().filter(|_| !self.reads_alias)
+            && let Some((inner, part)) = narrow(Versions { stored, before: &before, after: &after })
+            && let keys = [&keys[..], &inner].concat()
+            // A plain value may look like a map, but is only ever written as a whole.
+            && map.container_at(&keys).is_some_and(|path| path.is_movable())
+        {
+            // The app's type can read only the whole value, so a version of the part is put into a copy of that.
+            let read = |value: &Value| {
+                let mut whole = Node::of_value(stored);
+                *whole.below_mut(&inner)? = Node::of_value(value);
+                read(&whole.to_value())?.below(&inner).cloned()
+            };
+            let shape = &placed.below(&inner);
+            let target = Target { keys, shape, stored: Some(part.stored), reads_alias: false, read: &read };
+            return target.write(map, part.before, part.after);
+        }
+        let Update { shape, reads_alias, .. } = self;
+        Target { keys, shape, stored: self.stored.as_ref(), reads_alias, read: &read }
+            .write(map, &before, &after)
+    }
+}
+
+/// The place that an update writes to: its whole value, or the part that has all changes.
+struct Target<'a> {
+    keys: Vec<String>,
+    shape: &'a Shape,
+    stored: Option<&'a Value>,
+    reads_alias: bool,
+    /// What the app would write back after reading a value there.
+    read: &'a dyn Fn(&Value) -> Option<Node>,
+}
+
+impl Target<'_> {
+    fn write(&self, map: &mut MapMut<'_>, before: &Node, after: &Node) -> Result<(), ValueError> {
+        if before.equals(after) {
+            return Ok(());
+        }
+        let keys = &self.keys;
+        let (node, mut carried) = self.changed(map, before, after);
         if let Some(read_whole) = self.shape.whole().filter(|_| self.stored.is_none()) {
-            missing_parents::check(map, &keys, &node, read_whole)?;
+            missing_parents::check(map, keys, &node, read_whole)?;
         }
         // An undo must not bring such a name back, because it would then count as an edit and hide the alias.
-        if let Some(stored) = self.stored.as_ref().filter(|_| self.reads_alias) {
+        if let Some(stored) = self.stored.filter(|_| self.reads_alias) {
             let earlier = map.0.swap_inverses(Inverses::default());
-            let result = write_node(map, &keys, Node::of_value(stored), &Shape::new(), Mode::Reconcile);
+            let result = write_node(map, keys, Node::of_value(stored), &Shape::new(), Mode::Reconcile);
             earlier.into_iter().for_each(|earlier| _ = map.0.swap_inverses(earlier));
             result?;
         }
-        let values = (self.stored.as_ref(), node);
+        let values = (self.stored, node);
         let moved = if self.shape.declares_anything() {
-            let place = map.keys_to(self.path);
-            let reader = |value: &Value| Some(self.reading(value, &|| place.clone())?.to_value());
-            declared::write(map, &keys, values, self.shape, Mode::Reconcile, Some(&reader))?
+            let reader = |value: &Value| Some((self.read)(value)?.to_value());
+            declared::write(map, keys, values, self.shape, Mode::Reconcile, Some(&reader))?
         } else {
-            relocation::reconcile(map, &keys, values, self.shape)?
+            relocation::reconcile(map, keys, values, self.shape)?
         };
         // A record that has really moved still has its containers.
         let has_moved = |keys: &[String]| (0..keys.len()).any(|len| moved.contains(&keys[..len]));
@@ -287,30 +331,16 @@ impl Update<'_> {
         carried.into_iter().try_for_each(|field| field.write(map, self.shape))
     }
 
-    /// The stored value with the user's changes, if there are any, and the fields that moved records take along.
-    fn changed(
-        &self,
-        map: &MapMut<'_>,
-        keys: &[String],
-        before: Result<Node, ValueError>,
-        after: Result<Node, ValueError>,
-    ) -> Result<Option<(Node, Vec<Carried>)>, ValueError> {
-        let place = || map.keys_to(self.path);
-        let mut before = before?;
-        let after = self.with_shape(after, &place)?;
-        // The change may be what makes the value fit its shape.
-        _ = self.shape.apply_at(&mut before, &place);
-        let reads_back = |value: &Value| self.reading(value, &place).is_some_and(|read| read.equals(&after));
-        if before.equals(&after) {
-            return Ok(None);
-        }
-        let containers = LazyCell::new(|| Containers::of(map, keys, self.stored.as_ref()));
+    /// The stored value with the user's changes, and the fields that moved records take along.
+    fn changed(&self, map: &MapMut<'_>, before: &Node, after: &Node) -> (Node, Vec<Carried>) {
+        let reads_back = |value: &Value| (self.read)(value).is_some_and(|read| read.equals(after));
+        let containers = LazyCell::new(|| Containers::of(map, &self.keys, self.stored));
         let has_more = |record: &Value| containers.has(record);
-        let (node, moved) = changes::apply(self.stored.as_ref(), (&before, &after), &reads_back, &has_more);
+        let (node, moved) = changes::apply(self.stored, (before, after), &reads_back, &has_more);
         let mut carried = Vec::new();
         if !moved.is_empty() {
-            Carried::find(&node, &mut keys.to_vec(), (&moved, &containers), &mut carried);
+            Carried::find(&node, &mut self.keys.clone(), (&moved, &containers), &mut carried);
         }
-        Ok(Some((node, carried)))
+        (node, carried)
     }
 }

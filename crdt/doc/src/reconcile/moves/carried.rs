@@ -3,6 +3,7 @@
 //! A moved record is written as plain data like any new one. Each field that was more than that is then restored
 //! from a copy of the old record, and gets the user's changes again.
 
+use std::cell::RefCell;
 use std::ptr;
 
 use crdt_core::internal::sorted::SortedMap;
@@ -11,25 +12,66 @@ use crate::api::edit::MapMut;
 use crate::reconcile::part::{Part, path_below};
 use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node, write_part};
-use crate::state::path::ContainerType;
+use crate::state::State;
+use crate::state::path::{ContainerType, Path};
 use crate::value::Value;
 use crate::value::convert::ValueError;
 use crate::value::convert::node::{Absent, Node};
 
-/// The fields that are more than plain data, for each record in a stored value that has any, or has a list.
-#[derive(Debug, Default)]
-pub(crate) struct Containers(SortedMap<*const Value, Vec<(String, Part)>>);
+/// Tells which records of a stored value are more than plain data. It reads only those that it is asked about.
+pub(crate) struct Containers<'s> {
+    state: &'s State,
+    /// The path of the value.
+    top: Option<Path>,
+    /// The keys that lead from there to each map.
+    keys: SortedMap<*const Value, Vec<String>>,
+    read: RefCell<Fields>,
+}
 
-impl Containers {
+/// The fields that are more than plain data, for each record that has any, or has a list.
+#[derive(Default)]
+struct Fields(SortedMap<*const Value, Vec<(String, Part)>>);
+
+impl<'s> Containers<'s> {
     /// `stored` is the value at `keys`.
-    pub(crate) fn of(map: &MapMut<'_>, keys: &[String], stored: Option<&Value>) -> Self {
-        let mut containers = Containers::default();
-        if let Some((stored, path)) = stored.zip(path_below(map.0.state(), map.0.path(), keys)) {
-            containers.add(stored, &Part::at(map.0.state(), &path));
+    pub(crate) fn of(map: &'s MapMut<'_>, keys: &[String], stored: Option<&Value>) -> Self {
+        let state = map.0.state();
+        let top = path_below(state, map.0.path(), keys);
+        let mut containers = Containers { state, top, keys: SortedMap::new(), read: RefCell::default() };
+        if let Some(stored) = stored {
+            containers.note_maps(stored, &mut Vec::new());
         }
         containers
     }
 
+    fn note_maps(&mut self, value: &Value, keys: &mut Vec<String>) {
+        if value.as_map().is_some() {
+            self.keys.insert(ptr::from_ref(value), keys.clone());
+        }
+        let is_nested = |child: &Value| child.as_scalar().is_none();
+        let entries = value.as_map().into_iter().flatten().filter(|(_, entry)| is_nested(entry));
+        let elements = value.as_list().into_iter().flatten().enumerate().filter(|(_, it)| is_nested(it));
+        let entries = entries.map(|(key, entry)| (key.clone(), entry));
+        for (key, child) in entries.chain(elements.map(|(index, element)| (index.to_string(), element))) {
+            keys.push(key);
+            self.note_maps(child, keys);
+            keys.pop();
+        }
+    }
+
+    pub(crate) fn has(&self, record: &Value) -> bool {
+        let (address, mut read) = (ptr::from_ref(record), self.read.borrow_mut());
+        if !read.0.contains_key(&address)
+            && let Some((top, keys)) = self.top.clone().zip(self.keys.get(&address))
+            && let Some(path) = path_below(self.state, top, keys)
+        {
+            read.add(record, &Part::at(self.state, &path));
+        }
+        read.0.contains_key(&address)
+    }
+}
+
+impl Fields {
     /// Returns whether the value is more than plain data.
     fn add(&mut self, stored: &Value, part: &Part) -> bool {
         match (stored, part) {
@@ -50,10 +92,6 @@ impl Containers {
             _ => part.ty() != ContainerType::Register,
         }
     }
-
-    pub(crate) fn has(&self, record: &Value) -> bool {
-        self.0.contains_key(&ptr::from_ref(record))
-    }
 }
 
 /// A field of a moved record.
@@ -69,7 +107,7 @@ impl Carried {
     pub(crate) fn find(
         new: &Node,
         keys: &mut Vec<String>,
-        moved: (&[&Value], &Containers),
+        moved: (&[&Value], &Containers<'_>),
         found: &mut Vec<Carried>,
     ) {
         let children: Vec<(String, &Node)> = match new {
@@ -80,7 +118,8 @@ impl Carried {
             Node::Map(entries, ..) => entries.iter().map(|(key, entry)| (key.clone(), entry)).collect(),
         };
         if let Node::Map(entries, Absent::Known(intent), _) = new
-            && let Some(fields) = intent.moved.and_then(|index| moved.1.0.get(&ptr::from_ref(moved.0[index])))
+            && let Some(record) = intent.moved.map(|index| moved.0[index])
+            && let Some(fields) = moved.1.read.borrow().0.get(&ptr::from_ref(record))
         {
             found.extend(fields.iter().filter_map(|(key, old)| {
                 let keys = [&keys[..], std::slice::from_ref(key)].concat();
