@@ -55,7 +55,10 @@ fn carry(from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>, now: u64, link: LinkId)
 
 /// Downloads the status, and returns the delta that the reader stores.
 fn download(reader: &mut Node<AnyDoc>) -> Delta {
-    let mut ship = ship();
+    download_from(ship(), reader)
+}
+
+fn download_from(mut ship: Node<AnyDoc>, reader: &mut Node<AnyDoc>) -> Delta {
     let link = LinkId(1);
     ship.handle(0, Input::LinkUp { link, dialed: false });
     reader.handle(0, Input::LinkUp { link, dialed: true });
@@ -113,6 +116,34 @@ fn an_app_stores_the_compact_delta_and_uploads_an_ordinary_one() {
     assert!(other.apply(0, &name(), Kind::DOC, &stored).is_err());
     sync_without([&mut app, &mut other], LinkId(2), 0);
     assert_same(&app, &other);
+}
+
+fn initialize(node: &mut Node<AnyDoc>, content: &serde_json::Value) {
+    node.edit(0, &name(), Kind::DOC, |doc| doc.as_doc_mut().unwrap().initialize(content).unwrap()).unwrap();
+}
+
+#[test]
+fn an_app_with_only_its_initial_content_stores_the_compact_delta() {
+    let [mut ship, mut app] = [node(1, Role::Daemon), node(2, Role::Client)];
+    for node in [&mut ship, &mut app] {
+        initialize(node, &serde_json::json!({"cargo": ["tea"]}));
+    }
+    for n in 0..3_000 {
+        write_status(&mut ship, n);
+    }
+    while app.poll_output().is_some() {}
+    assert!(AnyDoc::is_compact(Kind::DOC, &download_from(ship, &mut app)));
+}
+
+#[test]
+fn an_app_that_has_most_of_the_document_as_initial_content_gets_only_the_edits() {
+    let [mut ship, mut app] = [node(1, Role::Daemon), node(2, Role::Client)];
+    for node in [&mut ship, &mut app] {
+        initialize(node, &serde_json::json!({"cargo": Vec::from_iter(0..3_000)}));
+    }
+    write_status(&mut ship, 1);
+    while app.poll_output().is_some() {}
+    assert!(download_from(ship, &mut app).body.len() < 200);
 }
 
 #[test]

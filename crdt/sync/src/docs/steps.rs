@@ -11,6 +11,7 @@ use crdt_core::{Delta, Span, VersionVector};
 
 use crate::docs::events;
 use crate::docs::slot::Resident;
+use crate::docs::tombstone::is_common;
 use crate::{Document, Kind};
 
 /// A larger delta is sent in steps, if the document can be divided.
@@ -85,10 +86,10 @@ impl<D: Document> Resident<D> {
         (delta, true)
     }
 
-    /// The compact delta, if a peer at `known` has nothing of the document and can take it in one step. Newer
+    /// The compact delta, if a peer at `known` has no edit of the document and can take it in one step. Newer
     /// events must be sent after it.
     pub(crate) fn compact_for(&mut self, known: &VersionVector, limit: usize) -> Option<Arc<Delta>> {
-        if self.bulk > MAX_CACHED_BYTES || !self.is_all_new_to(known) {
+        if self.bulk > MAX_CACHED_BYTES || !self.are_edits_new_to(known) {
             return None;
         }
         let delta = self.delta_cache.compact(&self.doc)?;
@@ -97,6 +98,20 @@ impl<D: Document> Resident<D> {
         }
         // The peer would refuse one that unpacks to too much.
         (self.doc.weight(&delta) <= delta.body.len().max(FREE_WEIGHT)).then_some(delta)
+    }
+
+    /// Whether a peer has at most the initial content, which an app writes before its first download. If that is most
+    /// of the document, the edits alone are the shorter answer.
+    fn are_edits_new_to(&self, known: &VersionVector) -> bool {
+        let (mut shared, mut all) = (0_u64, 0_u64);
+        for (author, last) in self.doc.version().iter() {
+            if known.get(author) > 0 && !is_common(author) {
+                return false;
+            }
+            shared = shared.saturating_add(known.get(author).min(last));
+            all = all.saturating_add(last);
+        }
+        shared <= all / 2
     }
 
     fn is_all_new_to(&self, known: &VersionVector) -> bool {

@@ -15,6 +15,7 @@ use crate::docs::DocSlot;
 use crate::docs::offload::{Offloaded, Returned, SlowDelta};
 use crate::docs::pending::Buffered;
 use crate::docs::slot::ApplyResult;
+use crate::docs::tombstone::is_common;
 use crate::link::withholding::Verdict;
 use crate::link::{Capabilities, Fault};
 use crate::node::Node;
@@ -270,7 +271,9 @@ impl<D: Document> Node<D> {
     /// Whether a compact delta is applied as it is, which checks neither its content nor its timestamps.
     fn loads_lazily(&self, doc: &DocId) -> bool {
         let trusts_daemons = self.config.role == Role::Client && self.config.max_drift == Millis::MAX;
-        self.stores_compact && trusts_daemons && self.docs.version(doc).is_empty()
+        // An app writes its initial content before the daemon answers.
+        let is_unedited = self.docs.version(doc).iter().all(|(author, _)| is_common(author));
+        self.stores_compact && trusts_daemons && is_unedited
     }
 
     /// Continues with the snapshot that a compact delta stands for.
