@@ -26,6 +26,8 @@ const RECORD_WEIGHT = 256
 /** The log is compacted when the other records outweigh both this and the largest one. */
 const MIN_WEIGHT_TO_COMPACT = 64 * 1024
 const MAX_NEW_RECORDS = 1000
+/** A page that ends without `close` leaves its records. Applying more than this takes longer than loading the document. */
+const MAX_RECORDS_AT_START = 64
 /** A document that is closed keeps no more records than this, because every start lists them. */
 const MAX_RECORDS_AT_REST = 16
 
@@ -71,8 +73,8 @@ export class Log {
   /** What the last compaction has left, so that one that fails or cannot remove much is not repeated after every edit. */
   #left = { weight: 0, records: 0 }
   #hasReviewedSetAside = false
-  /** Whether a record has the blocks of an earlier release, which load more slowly. */
-  #hasOldBlocks = false
+  /** Whether loading was slow, because there were many records or one has the blocks of an earlier release. */
+  #wasSlow = false
 
   /** `onLoss` is called when records turn out to be gone or damaged. */
   constructor(name: string, place: Place, replica: Replica, onLoss: (error: StatusError) => void) {
@@ -97,7 +99,7 @@ export class Log {
   get needsCompaction(): boolean {
     const { largest, others } = this.#weigh()
     return (
-      this.#hasOldBlocks ||
+      this.#wasSlow ||
       others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) ||
       this.#records.size - this.#left.records > MAX_NEW_RECORDS
     )
@@ -111,6 +113,7 @@ export class Log {
     const listing = listSetAside(partition, this.#name)
     listing.catch(() => undefined)
     await this.#readRecords()
+    this.#wasSlow ||= this.#records.size > MAX_RECORDS_AT_START
     const setAside = await listing
     const added = await restoreSetAside(partition, this.#name, setAside)
     this.#hasReviewedSetAside = true
@@ -184,7 +187,7 @@ export class Log {
 
   /** Replaces the records by one. Those stay whose edits the replica lacks: they wait for earlier edits, which a daemon may have. */
   async compact(snapshot = this.#snapshot()): Promise<void> {
-    this.#hasOldBlocks = false
+    this.#wasSlow = false
     const version = this.#replica.version
     const replaces = [...this.#records]
       .filter(([, { spans }]) => spans === undefined || covers(version, spans))
@@ -321,7 +324,7 @@ export class Log {
     try {
       const record = decodeRecord(bytes)
       const isApplied = this.#replica.load(record)
-      if (record.isInBlocks && !isCompactRecord(bytes)) this.#hasOldBlocks = true
+      if (record.isInBlocks && !isCompactRecord(bytes)) this.#wasSlow = true
       this.#note = joinNotes(this.#note, record.note ?? {})
       this.#records.set(key, {
         spans: record.delta && spansOf(record.delta),

@@ -1,11 +1,10 @@
 //! The reader threads: they load documents from the tables and the memtable, and quarantine those that cannot
 //! be read.
 
-use std::sync::{Arc, mpsc as threads};
-#[cfg(not(feature = "simulation"))]
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc as threads};
 
 use crdt::doc::AnyDoc;
+use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Replicated, VersionVector};
 use tokio::sync::{mpsc, oneshot};
@@ -16,6 +15,9 @@ use super::tables::shared::SharedDatabase;
 use super::tables::{self, Loaded, Row};
 use super::{Error, RESET, StoreState, Task, reading};
 use crate::storage::Read;
+
+/// How many documents are compacted for their long tails between two starts. It bounds the memory for their names.
+const MAX_SHORTENED: usize = 10_000;
 
 /// A document to read, the version that it must have at least, and where to send it.
 #[derive(Debug)]
@@ -30,11 +32,13 @@ pub(super) struct Request {
 pub(super) struct Reader {
     db: Arc<SharedDatabase>,
     state: Arc<StoreState>,
+    /// The documents that have been compacted for their long tails since the start.
+    shortened: Arc<Mutex<SortedSet<DocId>>>,
 }
 
 impl Reader {
     pub(super) fn new(db: Arc<SharedDatabase>, state: Arc<StoreState>) -> Self {
-        Reader { db, state }
+        Reader { db, state, shortened: Arc::default() }
     }
 
     #[cfg(not(feature = "simulation"))]
@@ -76,7 +80,8 @@ impl Reader {
     fn answer(&self, doc: DocId, expected: VersionVector) -> (Read, Option<Task>) {
         let error = match reading(|| self.load(&doc, &expected)) {
             Ok(parts) => {
-                let task = parts.lacks_blocks().then(|| Task::Forward(Job::Compact(doc)));
+                let is_slow = parts.lacks_blocks() || parts.has_long_tail() && self.may_shorten(&doc);
+                let task = is_slow.then(|| Task::Forward(Job::Compact(doc)));
                 return (Some((Box::new(parts.doc), parts.weight)), task);
             }
             Err(error) => error,
@@ -86,6 +91,13 @@ impl Reader {
             reading(|| tables::find(&self.db.get(), &doc)).ok().flatten().map(|(_, row)| row.version);
         let report = Report::new(error, expected.merged(&logged).merged(&listed.unwrap_or_default()));
         (None, Some(Task::Append(self.state.quarantine(doc, report), None)))
+    }
+
+    /// A compaction checks the whole document, which costs more than several slow loads. So a document that is loaded
+    /// again and again gets only one for this reason.
+    fn may_shorten(&self, doc: &DocId) -> bool {
+        let mut shortened = self.shortened.lock().unwrap_or_else(PoisonError::into_inner);
+        shortened.len() < MAX_SHORTENED && shortened.insert(doc.clone())
     }
 
     pub(super) fn read(&self, doc: &DocId, expected: &VersionVector) -> Result<(Box<AnyDoc>, usize), Error> {

@@ -44,6 +44,8 @@ pub(super) const FORMAT: u64 = 12;
 pub(super) const FIRST_CHECKED: u64 = 9;
 /// A smaller document loads quickly in any form.
 const BLOCKS_AFTER_BYTES: usize = 32 << 10;
+/// Applying more deltas than this takes longer than loading the snapshot before them.
+const MAX_QUICK_DELTAS: u64 = 64;
 /// The number of the format.
 pub(super) const FORMAT_KEY: &str = "format";
 /// The fields of [`Generations`].
@@ -188,6 +190,11 @@ impl Loaded {
         !self.is_in_blocks
             && self.bytes >= BLOCKS_AFTER_BYTES
             && self.doc.as_doc().is_some_and(crdt::Doc::gains_from_compact)
+    }
+
+    /// Whether most of the time for loading has gone into the deltas after the snapshot.
+    pub(super) fn has_long_tail(&self) -> bool {
+        self.deltas > MAX_QUICK_DELTAS && self.doc.as_doc().is_some_and(crdt::Doc::gains_from_compact)
     }
 }
 

@@ -272,6 +272,33 @@ async fn a_large_document_is_put_in_blocks_once_it_has_been_read() {
     opened.close().await;
 }
 
+#[tokio::test]
+async fn a_load_that_replays_a_long_tail_makes_the_next_one_quick() {
+    let (dir, mut doc) = (tempfile::tempdir().unwrap(), crdt::Doc::new(id(1)));
+    doc.transact(0, |tx| tx.text("notes").insert(0, &"Tea. ".repeat(400)));
+    let delta = Arc::new(doc.delta_since(&VersionVector::new()));
+    let opened = Store::open(dir.path()).unwrap();
+    opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta, stamp: None }).await;
+    for n in 0..100 {
+        opened.store.append(record(&mut doc, n)).await;
+    }
+    opened.close().await;
+
+    let deltas = |store: &Store| tables::row(&store.db.get(), "d").unwrap().unwrap().deltas;
+    let opened = Store::open(dir.path()).unwrap();
+    assert_eq!(deltas(&opened.store), 101);
+    read(&opened.store, "d").await.unwrap();
+    while opened.store.state.compaction().done == 0 {
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+    opened.close().await;
+
+    let opened = Store::open(dir.path()).unwrap();
+    assert_eq!(deltas(&opened.store), 1);
+    assert_eq!(read(&opened.store, "d").await.unwrap().0.value(), doc.value());
+    opened.close().await;
+}
+
 /// A record larger than the log is stored all the same, and the file then has its intended length.
 #[tokio::test]
 async fn a_record_larger_than_the_log_is_stored() {
