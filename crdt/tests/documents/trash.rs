@@ -1,5 +1,6 @@
 //! With a declared shape, deleted records go to the trash, and nothing is guessed.
 
+mod loaded;
 mod sessions;
 
 use crdt::doc::{Expand, MoveError, Shape, UndoManager, UndoOptions};

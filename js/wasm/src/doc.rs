@@ -71,6 +71,16 @@ impl RawDoc {
         self.doc.borrow()
     }
 
+    /// The document, for reading its trash or its conflicts.
+    pub(crate) fn read_with_trash(&self) -> Ref<'_, Doc> {
+        // Otherwise the reader works on a copy.
+        if let (None, Ok(mut doc)) = (&self.transaction, self.doc.try_borrow_mut()) {
+            keep_room();
+            doc.rouse_trash();
+        }
+        self.read()
+    }
+
     /// The document, for work that cannot be a part of a transaction.
     pub(crate) fn settled(&self) -> Result<RefMut<'_, Doc>> {
         keep_room();

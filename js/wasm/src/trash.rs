@@ -119,7 +119,7 @@ impl RawDoc {
     }
 
     pub fn trash(&self) -> JsValue {
-        let records = self.read().trash();
+        let records = self.read_with_trash().trash();
         Packer::build(|out| out.array_of(records, pack_trashed))
     }
 

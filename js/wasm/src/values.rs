@@ -240,7 +240,7 @@ impl RawDoc {
     }
 
     pub fn conflicts(&self) -> JsValue {
-        let doc = self.read();
+        let doc = self.read_with_trash();
         Packer::build(|out| pack_conflicts(&doc.conflicts(), &doc, out))
     }
 }

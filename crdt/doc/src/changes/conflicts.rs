@@ -65,6 +65,10 @@ pub(crate) struct ConflictFinder<'a> {
 impl ConflictFinder<'_> {
     /// All conflicts that no later edit has resolved, sorted by path.
     pub(crate) fn all(&self) -> Vec<Conflict> {
+        ConflictFinder { state: &self.state.with_trash(), ..*self }.scan()
+    }
+
+    fn scan(&self) -> Vec<Conflict> {
         let mut found = Vec::new();
         self.state.root().walk(&Path::default(), &mut |parent, _, child| {
             let Some(container) = child.peek().filter(|container| container.only_event().is_none()) else {

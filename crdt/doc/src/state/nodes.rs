@@ -70,7 +70,9 @@ use numbering::Epoch;
 use stored_texts::StoredTexts;
 use typing::OpenTexts;
 
-pub(crate) use crate::state::nodes::moves::links::{Location, Slot};
+#[cfg(feature = "serde")]
+pub(crate) use crate::state::nodes::moves::links::trashed_ids::{add_ids, hash_of_id};
+pub(crate) use crate::state::nodes::moves::links::{Dormant, Location, Slot};
 pub(crate) use closed::Origin;
 pub(crate) use elements::Elements;
 pub(crate) use encoding::Fragment;

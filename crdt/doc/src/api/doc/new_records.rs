@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use crdt_core::Dot;
+use crdt_core::internal::sorted::SortedSet;
 
 use super::Doc;
 use crate::state::State;
@@ -17,17 +18,26 @@ const MAX_REMEMBERED: usize = 1_000;
 #[derive(Clone, Debug)]
 pub(crate) struct NewRecord {
     pub(crate) home: Path,
+    /// The hash of the id with which it was created.
+    pub(crate) id: u64,
     /// The last event of the transaction that has created it; `None` while that is open.
     pub(crate) end: Option<Dot>,
+}
+
+impl NewRecord {
+    /// Whether it may have one of some ids. The transaction that creates a record may give it its id afterwards.
+    pub(crate) fn may_have(&self, ids: &SortedSet<u64>) -> bool {
+        self.end.is_none() || ids.contains(&self.id)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NewRecords(VecDeque<NewRecord>);
 
 impl NewRecords {
-    pub(crate) fn add(&mut self, home: Path) {
+    pub(crate) fn add(&mut self, home: Path, id: u64) {
         self.0.truncate(MAX_REMEMBERED - 1);
-        self.0.push_front(NewRecord { home, end: None });
+        self.0.push_front(NewRecord { home, id, end: None });
     }
 
     #[inline]
@@ -38,8 +48,8 @@ impl NewRecords {
     }
 
     /// The latest comes first.
-    pub(crate) fn all(&self) -> Vec<NewRecord> {
-        self.0.iter().cloned().collect()
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &NewRecord> {
+        self.0.iter()
     }
 }
 

@@ -169,6 +169,8 @@ impl Doc {
         origin: Origin,
         edit: impl FnOnce(&mut Tx<'_>),
     ) -> Inverses {
+        // The steps may be older than a load, and name any record in the trash.
+        self.rouse_trash();
         self.observers.begin_undo();
         let result = self.run(now_ms, |tx| {
             edit(tx);
@@ -218,6 +220,10 @@ impl Doc {
         #[cfg(feature = "serde")]
         self.new_records.end_transaction(&self.state);
         self.observers.commit_transaction(&mut self.state, origin, now_ms);
+        // Typing settles no links, and must not make a reader of the trash copy the document after each key.
+        if self.state.nodes().is_trash_wanted() {
+            self.rouse_trash();
+        }
     }
 
     fn roll_back(&mut self, Attempt { mut backup, inverses }: Attempt, now_ms: u64) {

@@ -25,7 +25,7 @@ use crate::state::generation::Generation;
 use crate::state::initial::homes::MOVED;
 use crate::state::nodes::moves::{Address, Entry, Liveness, Placement, Witness};
 use crate::state::nodes::{Location, NodeIdx, Nodes, Slot};
-use crate::state::path::{ContainerType, Key, Name};
+use crate::state::path::{ContainerType, Key, Name, Path};
 
 /// Where in a list or map a record goes.
 #[derive(Clone, Debug)]
@@ -62,6 +62,17 @@ impl Place<'_> {
     /// Gives a node to each deleted record that was loaded without one.
     pub(crate) fn rouse_records(&mut self) {
         self.nodes_mut().rouse_all();
+    }
+
+    /// Does that only for the record that a path leads to or into.
+    pub(crate) fn rouse_on(&mut self, path: &Path) {
+        self.nodes_mut().rouse_on(path);
+    }
+
+    /// The deleted records that may be or hold one with some ids in a field.
+    #[cfg(feature = "serde")]
+    pub(crate) fn deleted_with_ids(&mut self, field: &str, ids: &[u64]) -> Vec<NodeIdx> {
+        self.doc.editing().0.deleted_with_ids(field, ids)
     }
 
     /// Lets the records that are still lifted go back. Returns whether there were any.

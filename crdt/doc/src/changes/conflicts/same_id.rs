@@ -49,7 +49,8 @@ impl ConflictFinder<'_> {
     /// record came with a parent of its own that the other author did not know.
     fn repeats_on_purpose(&self, records: &[Record]) -> bool {
         let Some(((first, first_path), others)) = records.split_first() else { return false };
-        let mut elsewhere = others.iter().filter(|(_, path)| self.parent_of(path) != self.parent_of(first_path));
+        let mut elsewhere =
+            others.iter().filter(|(_, path)| self.parent_of(path) != self.parent_of(first_path));
         elsewhere.any(|(other, other_path)| {
             let owners = self.owner_id_of(first_path).zip(self.owner_id_of(other_path));
             let have_new_owners = owners.is_some_and(|(a, b)| a.1 != b.1 && self.are_rivals(a.0, b.0));

@@ -8,8 +8,8 @@ use crate::changes::conflicts::{ConflictFinder, as_scalar};
 use crate::changes::recorder::Recorder;
 use crate::graph::derived::Purpose;
 use crate::state::container_id::ContainerId;
-use crate::state::nodes::NodeIdx;
 use crate::state::nodes::moves::{Address, Liveness, Placement};
+use crate::state::nodes::{Dormant, NodeIdx};
 use crate::state::path::{ContainerType, Key, Path};
 use crate::value::Scalar;
 
@@ -26,7 +26,7 @@ impl ConflictFinder<'_> {
                 by_home.insert(nodes.path(record), conflict);
             }
         }
-        for home in nodes.dormant_homes() {
+        for home in nodes.dormant_homes(Dormant::Deleted) {
             if let Some((conflict, _)) = self.dormant_conflict(&home) {
                 by_home.insert(home, conflict);
             }

@@ -60,6 +60,7 @@ impl Arrangement {
         }
         let mut strays = Vec::new();
         for index in 1..self.containers.len() {
+            place.rouse_on(&self.containers[index].home);
             strays.extend(self.stray(place.state(), index).map(|record| (record, index)));
         }
         // All leave first, because one may have taken the key of another.

@@ -10,7 +10,7 @@ use std::cell::LazyCell;
 use std::mem::replace;
 
 use crdt_core::Dot;
-use crdt_core::internal::sorted::SortedSet;
+use crdt_core::internal::sorted::{SortedMap, SortedSet};
 
 use super::drag::replace_earlier_copies;
 use super::namesakes::Namesakes;
@@ -26,6 +26,7 @@ use crate::reconcile::shape::Shape;
 use crate::reconcile::write::{Mode, write_node};
 use crate::reconcile::writer::create;
 use crate::state::State;
+use crate::state::nodes::NodeIdx;
 use crate::state::path::Path;
 use crate::value::convert::ValueError;
 use crate::value::convert::node::{Absent, MapKind, Node};
@@ -85,7 +86,7 @@ pub(crate) fn write(
     for keys in created.templates {
         templates.extend(take_template(&mut new, &keys, is_element).map(|template| (keys, template)));
     }
-    write.set_aside(map.0.state(), &mut new, created.records, false);
+    write.set_aside(map, &mut new, created.records, false);
     let mut arrived = SortedSet::new();
     if mode == Mode::Reconcile {
         arrived = relocation::reconcile(map, keys, (old, new), write.records.shape())?;
@@ -113,7 +114,7 @@ pub(crate) fn adopt(
     let mut write = Write::begin(map, keys, &mut new, shape, reader);
     map.declare();
     let created = write.records.created(map.0.state(), None, &new);
-    write.set_aside(map.0.state(), &mut new, created.records, true);
+    write.set_aside(map, &mut new, created.records, true);
     write.finish(map, None, None).map(drop)
 }
 
@@ -175,6 +176,22 @@ fn write_template(map: &mut MapMut<'_>, keys: &[String], template: &Node) -> Res
         }
         Ok(())
     })
+}
+
+/// The deleted records that may have the id of a new one, or hold a record with it.
+fn deleted_namesakes(map: &mut MapMut<'_>, records: &[NewRecord]) -> Vec<NodeIdx> {
+    if !map.0.state().nodes().has_deletions() {
+        return Vec::new();
+    }
+    let mut by_field = SortedMap::<&str, Vec<u64>>::new();
+    for (field, id) in records.iter().filter_map(|record| record.id.as_ref()) {
+        by_field.entry(field).or_default().push(*id);
+    }
+    let mut found = SortedSet::new();
+    for (field, ids) in by_field {
+        found.extend(map.0.deleted_with_ids(field, &ids));
+    }
+    found.into_iter().collect()
 }
 
 /// What is left to do for the records of one write.
@@ -241,11 +258,10 @@ impl<'a> Write<'a> {
     }
 
     /// Replaces the new records that come back from the trash by stubs. With `is_written`, the document has `new` already.
-    fn set_aside(&mut self, state: &State, new: &mut Node, records: Vec<NewRecord>, is_written: bool) {
-        if records.is_empty() {
-            return;
-        }
-        let mut trash = TrashIndex::new(state, state.nodes().records());
+    fn set_aside(&mut self, map: &mut MapMut<'_>, new: &mut Node, records: Vec<NewRecord>, is_written: bool) {
+        let namesakes = deleted_namesakes(map, &records);
+        let state = map.0.state();
+        let mut trash = TrashIndex::new(state, namesakes);
         if trash.is_empty() {
             self.created = records;
             return;
@@ -254,11 +270,12 @@ impl<'a> Write<'a> {
         let (document, whole) = (LazyCell::new(|| state.value()), new.to_value());
         let shown = LazyCell::new(|| Namesakes::of(&document, &self.records));
         let written = LazyCell::new(|| Namesakes::of(&whole, &self.records));
-        for NewRecord { keys, is_part } in records {
+        for created in records {
+            let (keys, is_part) = (&created.keys, created.is_part);
             // The records inside one that has been set aside are gone from the value.
-            let Some(record) = new.below_mut(&keys) else { continue };
+            let Some(record) = new.below_mut(keys) else { continue };
             let value = record.to_value();
-            let read = |stored: &Value| self.read_in_place(&whole, &keys, stored);
+            let read = |stored: &Value| self.read_in_place(&whole, keys, stored);
             // The answers of a new room are not those of a deleted one.
             if let Some((field, id)) = self.records.id(&value)
                 && let Some(home) = trash.take(state, (field, id), record, !is_part, &read)
@@ -279,7 +296,7 @@ impl<'a> Write<'a> {
                     value,
                 });
             }
-            self.created.push(NewRecord { keys, is_part });
+            self.created.push(created);
         }
         self.keep_unread(state, new);
     }
@@ -346,7 +363,7 @@ impl<'a> Write<'a> {
 
         let mut homes = Vec::new();
         let mut outermost: Option<&Keys> = None;
-        for NewRecord { keys, is_part } in &self.created {
+        for NewRecord { keys, is_part, id } in &self.created {
             let Some(home) = self.home(map, keys) else { continue };
             // A record goes to the trash with all that is in it. One in place of a plain value has to give that back.
             let earlier = old.and_then(|old| old.pointer_by(keys.iter().map(Into::into)));
@@ -361,7 +378,7 @@ impl<'a> Write<'a> {
             }
             // An app does not drag a record by making another one around it.
             if !is_part {
-                homes.push(home);
+                homes.push((home, id.as_ref().map_or(0, |(_, id)| *id)));
             }
         }
 
@@ -397,8 +414,8 @@ impl<'a> Write<'a> {
 
         let place = map.container_at(&self.place);
         replace_earlier_copies(map, &self.records, self.start, (place, &|| self.reader?(replaced?)))?;
-        for home in homes {
-            map.0.new_records().add(home);
+        for (home, id) in homes {
+            map.0.new_records().add(home, id);
         }
         Ok(returned)
     }

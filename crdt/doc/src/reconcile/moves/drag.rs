@@ -36,7 +36,11 @@ pub(super) fn replace_earlier_copies(
     if trash.is_empty() {
         return Ok(());
     }
-    let copies = map.0.new_records().all();
+    let ids = trash.ids(state, &records.shape().id_fields());
+    if !map.0.new_records().iter().any(|copy| copy.may_have(&ids)) {
+        return Ok(());
+    }
+    let copies = Vec::from_iter(map.0.new_records().iter().cloned());
     let state = map.0.state();
     let reading = LazyCell::new(read_old);
     let read = LazyCell::new(|| reading.as_ref().map(|reading| Namesakes::of(reading, records)));
@@ -48,7 +52,7 @@ pub(super) fn replace_earlier_copies(
             .is_some_and(|copy| nodes.shown_upwards(copy).any(|above| Some(above) == written))
     };
     let mut drags = Vec::new();
-    for (age, copy) in copies.iter().enumerate() {
+    for (age, copy) in copies.iter().enumerate().filter(|(_, copy)| copy.may_have(&ids)) {
         let Some(value) = state.value_of(&copy.home).filter(|_| state.shows(&copy.home)) else { continue };
         let mut new = Node::of_value(&value);
         let Some(id) = records.id(&value) else { continue };

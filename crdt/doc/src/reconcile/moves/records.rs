@@ -7,6 +7,7 @@ use crate::matching::ids::{IdScope, is_random, is_stored_by_id, record_id};
 use crate::matching::relocated::{Found, Gone, Search, holds_loosely, is_opaque};
 use crate::reconcile::shape::Shape;
 use crate::state::State;
+use crate::state::nodes::hash_of_id;
 use crate::value::Value;
 use crate::value::convert::node::Node;
 
@@ -32,6 +33,8 @@ pub(super) struct NewRecord {
     pub(super) keys: Vec<String>,
     /// Whether it is inside something else with an id that the write creates.
     pub(super) is_part: bool,
+    /// Its id field, and the hash of its id.
+    pub(super) id: Option<(String, u64)>,
 }
 
 /// What is around a new value.
@@ -163,7 +166,8 @@ impl Records {
             return created.templates.push(keys.to_vec());
         }
         if around.is_loose && self.is_record(keys, value) {
-            created.records.push(NewRecord { keys: keys.to_vec(), is_part: around.has_new_id });
+            let id = self.id(value).map(|(field, id)| (field.to_owned(), hash_of_id(id)));
+            created.records.push(NewRecord { keys: keys.to_vec(), is_part: around.has_new_id, id });
         }
         let has_new_id = around.has_new_id || self.id(value).is_some();
         let around = Around { is_loose: holds_loosely(node), has_new_id };

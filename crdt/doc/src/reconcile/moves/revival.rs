@@ -1,7 +1,7 @@
 //! Brings a record back from the trash when an app writes its id again, as in cut and paste.
 
 use crdt_core::context::DotRanges;
-use crdt_core::internal::sorted::SortedMap;
+use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Hlc, Span};
 
 use crate::api::edit::{Destination, ListMut, Place};
@@ -9,7 +9,7 @@ use crate::matching::ids::{IdScope, id_of, is_stored_by_id, other_id};
 use crate::matching::relocated::is_alike;
 use crate::reconcile::shape::Shape;
 use crate::state::State;
-use crate::state::nodes::{NodeIdx, View};
+use crate::state::nodes::{NodeIdx, View, add_ids};
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::value::convert::node::{Absent, Node};
 use crate::value::{Scalar, Value};
@@ -34,13 +34,21 @@ impl TrashIndex {
     /// Takes those of some records that have been deleted. If a drag has beaten a cut, the paste still has to find the record.
     pub(super) fn new(state: &State, mut records: Vec<NodeIdx>) -> Self {
         let nodes = state.nodes();
-        records.retain(|record| nodes.reserved_slots(*record).iter().any(|slot| nodes.is_bin(slot.parent)));
-        records.retain(|record| !nodes.is_lifted(*record));
+        records.retain(|record| nodes.has_deletion(*record) && !nodes.is_lifted(*record));
         TrashIndex { records, by_field: SortedMap::new() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.records.is_empty()
+    }
+
+    /// The hashes of all ids in some fields.
+    pub(super) fn ids(&self, state: &State, fields: &[&str]) -> SortedSet<u64> {
+        let mut ids = Vec::new();
+        for record in &self.records {
+            add_ids(&state.nodes().view(*record), fields, &mut ids);
+        }
+        ids.into_iter().collect()
     }
 
     /// Takes the home of the deleted record that has this id and the type of `new`, if it is certain which one that is.

@@ -103,6 +103,12 @@ impl MoveIndex {
     fn ghosts(&self, order: &Text) -> &Ghosts {
         self.ghosts.get_or_init(|| {
             let mut ghosts = std::mem::take(&mut *self.outdated());
+            // After a load all are new, and one sort costs far less than a search for each.
+            if ghosts.len() == 0 {
+                let empty =
+                    self.changed.iter().copied().filter(|placeholder| self.at(*placeholder).is_none());
+                return Ghosts::of(empty, order);
+            }
             ghosts.remove_all(&self.changed, order);
             let is_ghost = |placeholder: &Dot| {
                 self.at(*placeholder).is_none() && order.position_of(*placeholder).is_some()

@@ -239,6 +239,9 @@ impl Nodes {
 
     /// The children that go with a node. Those that were moved elsewhere are still stored in it, and stay.
     fn children_to_end(&mut self, node: NodeIdx) -> SmallVec<[NodeIdx; 8]> {
+        if self.has_dormant_trash() {
+            self.rouse_in(node);
+        }
         let mut children = self.adopt_children(node);
         if self.has_moves() {
             children.retain(|child| !self.has_left(*child));

@@ -248,6 +248,12 @@ impl<'a> View<'a> {
                 return View { ty: key.ty, node: None, stored: None, linked: None };
             }
         }
+        self.stored_child(key)
+    }
+
+    /// What this container stores under a key, even if that is a record which has left.
+    #[inline]
+    pub(in crate::state::nodes) fn stored_child(&self, key: &Key) -> View<'a> {
         let node = self.node.and_then(|node| node.child(key));
         let stored = self.stored.filter(|_| key.ty.holds_texts());
         let stored = stored.and_then(|stored| stored.child_from(stored.start, |other| other < key));

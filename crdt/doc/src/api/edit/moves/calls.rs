@@ -227,6 +227,7 @@ impl ListMut<'_> {
 
 impl Place<'_> {
     fn move_here(&mut self, container: &ContainerId, destination: Destination<'_>) -> Result<(), MoveError> {
+        self.rouse_on(container.home());
         let trashed = || Some(container.home().clone()).filter(|home| self.state().is_in_trash(home));
         let home = container.path(self.state()).or_else(trashed).ok_or(MoveError::NotFound)?;
         let record = self.at(&home).number();

@@ -105,6 +105,10 @@ impl Place<'_> {
 
     /// Deletes the guests below this place, which is about to be cleared.
     pub(in crate::api::edit) fn evict_all(&mut self) {
+        if self.nodes().has_dormant_trash() {
+            let top = self.node;
+            self.nodes_mut().rouse_below(top);
+        }
         let below = self.nodes().records_below(self.node);
         // The guests go first. Those of a hidden resident would otherwise fall back to their homes, where an undo shows them.
         for guest in below.guests {

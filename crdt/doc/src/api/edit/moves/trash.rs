@@ -17,6 +17,7 @@ use crate::api::edit::{Destination, MapMut, Place};
 use crate::api::read::container_id::ContainerId;
 use crate::changes::moves::inverse::RecordEdit;
 use crate::changes::undo::inverse::Inverses;
+use crate::state::State;
 use crate::state::nodes::NodeIdx;
 use crate::state::nodes::moves::{Address, Placement};
 use crate::state::path::{Key, Name, Path};
@@ -58,32 +59,51 @@ impl Doc {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn trash(&self) -> Vec<Trashed> {
-        let nodes = self.state().nodes();
+        let state = self.state().with_trash();
+        let nodes = state.nodes();
         let mut records = nodes.trashed_records();
         records.lean_sort_by_key(|record| Reverse(nodes.deletion_of(*record).map(|(event, at)| (at, event))));
-        records.into_iter().filter_map(|record| self.describe_trashed(record)).collect()
+        records.into_iter().filter_map(|record| Trashed::of(&state, record)).collect()
     }
 
-    fn describe_trashed(&self, record: NodeIdx) -> Option<Trashed> {
-        let nodes = self.state().nodes();
-        let (event, stamp) = nodes.deletion_of(record)?;
-        let (origin, _) = nodes.origin_of(record);
-        Some(Trashed {
-            id: ContainerId::of(nodes.path(record))?,
-            value: nodes.view(record).value()?,
-            from: self.state().pointer_of_slot(&nodes.path(origin.parent), &origin.name),
-            deleted_at_ms: stamp.millis(),
-            deleted_by: event.replica,
-        })
+    /// Prepares for reading the trash or the conflicts of a loaded document, which otherwise has to copy it.
+    #[doc(hidden)]
+    pub fn rouse_trash(&mut self) {
+        let nodes = self.editing().0.nodes_mut();
+        if nodes.has_dormant_trash() || nodes.is_trash_wanted() {
+            nodes.rouse_trash();
+            nodes.settle_links(&mut |_, _, _| {});
+        }
     }
 
     /// The records that events of a version have moved to the trash.
     #[doc(hidden)]
     pub fn trashed_before(&self, version: &VersionVector) -> Vec<ContainerId> {
         let nodes = self.state().nodes();
-        let mut records = nodes.trashed_records();
-        records.retain(|record| nodes.deletion_of(*record).is_some_and(|(event, _)| version.contains(event)));
-        records.into_iter().filter_map(|record| ContainerId::of(nodes.path(record))).collect()
+        let mut homes = Vec::new();
+        for record in nodes.trashed_records() {
+            if nodes.deletion_of(record).is_some_and(|(event, _)| version.contains(event)) {
+                homes.push(nodes.path(record));
+            }
+        }
+        let dormant = nodes.dormant_deletions().filter(|(_, event, _)| version.contains(*event));
+        homes.extend(dormant.map(|(home, ..)| home));
+        homes.into_iter().filter_map(ContainerId::of).collect()
+    }
+}
+
+impl Trashed {
+    fn of(state: &State, record: NodeIdx) -> Option<Trashed> {
+        let nodes = state.nodes();
+        let (event, stamp) = nodes.deletion_of(record)?;
+        let (origin, _) = nodes.origin_of(record);
+        Some(Trashed {
+            id: ContainerId::of(nodes.path(record))?,
+            value: nodes.view(record).value()?,
+            from: state.pointer_of_slot(&nodes.path(origin.parent), &origin.name),
+            deleted_at_ms: stamp.millis(),
+            deleted_by: event.replica,
+        })
     }
 }
 
@@ -139,6 +159,10 @@ impl MapMut<'_> {
 
     /// [Deletes](Self::delete_from_trash) the records that were moved to the trash before a time, and returns their number.
     pub fn empty_trash(&mut self, before_ms: u64) -> usize {
+        let old = self.0.nodes().dormant_deletions().filter(|(.., at)| at.millis() < before_ms);
+        for (home, ..) in Vec::from_iter(old) {
+            self.0.rouse_on(&home);
+        }
         let nodes = self.0.nodes();
         let mut records = nodes.trashed_records();
         records.retain(|record| nodes.deletion_of(*record).is_some_and(|(_, at)| at.millis() < before_ms));
@@ -156,7 +180,8 @@ impl MapMut<'_> {
         }
     }
 
-    fn trashed(&self, container: &ContainerId) -> Result<NodeIdx, MoveError> {
+    fn trashed(&mut self, container: &ContainerId) -> Result<NodeIdx, MoveError> {
+        self.0.rouse_on(container.home());
         let nodes = self.0.nodes();
         nodes
             .number_at(container.home())

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use crdt_core::Dot;
+use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
 
 use crate::text::Text;
@@ -22,6 +23,19 @@ struct Chunk {
 }
 
 impl Ghosts {
+    /// Those of some placeholders that are visible in the order.
+    pub(super) fn of(placeholders: impl Iterator<Item = Dot>, order: &Text) -> Self {
+        let mut all =
+            Vec::from_iter(placeholders.filter_map(|ghost| Some((order.position_of(ghost)?, ghost))));
+        all.lean_sort_unstable_by_key(|(position, _)| *position);
+        let mut ghosts = Ghosts::default();
+        for part in all.chunks(MAX_CHUNK / 2) {
+            ghosts.0.push(Chunk { before: 0, ghosts: part.iter().map(|(_, ghost)| *ghost).collect() });
+        }
+        ghosts.recount();
+        ghosts
+    }
+
     pub(super) fn len(&self) -> usize {
         self.0.last().map_or(0, |last| last.before + last.ghosts.len())
     }

@@ -11,13 +11,18 @@
 //! | `update.rs` | keeps the links and the orders of lists in sync with the replicated state |
 //! | `navigate.rs` | goes up and down the document as it is shown |
 //! | `dormant.rs` | loads the links, and leaves out deleted records until they are needed |
+//! | `dormant_trash.rs` | does the same for the records in the trash |
+//! | `trashed_ids.rs` | finds deleted records by their ids |
 //! | `name_index.rs` | finds records by a name in a container |
 
 mod dormant;
+mod dormant_trash;
 mod name_index;
 mod navigate;
 mod probe;
 mod resolve;
+#[cfg(feature = "serde")]
+pub(crate) mod trashed_ids;
 mod update;
 
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
@@ -26,6 +31,8 @@ use crdt_core::{Dot, Hlc};
 use crate::state::nodes::moves::{Address, Liveness};
 use crate::state::nodes::node::NodeIdx;
 use crate::state::path::Name;
+pub(crate) use dormant::Dormant;
+use dormant_trash::DormantTrash;
 use name_index::NameIndex;
 
 /// A name in a map or list.
@@ -79,7 +86,10 @@ struct Record {
 pub(in crate::state::nodes) struct Links {
     records: SortedMap<NodeIdx, Box<Record>>,
     /// The deleted records that have no node yet, each as the list and the element of its home.
-    dormant: SortedSet<(NodeIdx, Dot)>,
+    dormant: SortedMap<(NodeIdx, Dot), Dormant>,
+    dormant_trash: DormantTrash,
+    #[cfg(feature = "serde")]
+    trashed_ids: trashed_ids::TrashedIds,
     /// The records by the names under which they are guests.
     guests: NameIndex,
     /// The records that are away, by the names of their homes.
@@ -103,12 +113,17 @@ pub(in crate::state::nodes) struct Links {
 impl Links {
     /// Whether a node must keep its number even while it is vacant.
     pub(in crate::state::nodes) fn holds(&self, node: NodeIdx) -> bool {
-        self.records.contains_key(&node) || self.reserved.has_any_in(node) || self.has_dormant_in(node)
+        self.records.contains_key(&node)
+            || self.reserved.has_any_in(node)
+            || self.has_dormant_in(node)
+            || self.dormant_trash.holds(node)
     }
 
     /// Makes the records that watch a name resolve again.
     pub(in crate::state::nodes) fn wake(&mut self, parent: NodeIdx, name: &Name) {
-        for record in self.watchers.at(parent, &name.without_generation()) {
+        let name = name.without_generation();
+        self.dormant_trash.wake(parent, &name);
+        for record in self.watchers.at(parent, &name) {
             self.dirty.insert(record);
         }
     }

@@ -83,6 +83,9 @@ impl State {
         for part in records.absentees.into_iter().flat_map(|record| self.nodes.all_namesakes(record)) {
             self.nodes.get(part).for_each_dot(&mut |dot| left.insert_span(dot.into()));
         }
+        self.nodes.dormant_content(&records.with_dormant, &mut |part| {
+            part.for_each_dot(&mut |dot| left.insert_span(dot.into()));
+        });
         node.for_each_dot(&mut |dot| {
             if !left.contains(dot) {
                 f(dot);

@@ -17,15 +17,28 @@ use super::Placement;
 use crate::graph::derived::{Family, Purpose};
 use crate::state::State;
 use crate::state::nodes::{Location, NodeIdx, Nodes};
-use crate::state::path::{ContainerType, Key, Path};
+use crate::state::path::{ContainerType, Key, Name, Path};
 
 /// The key of that tree. Deleting it would bring all records back, so it is one that no app uses.
 const TRASH: &str = "\0trash";
 
 impl Path {
+    /// The tree of the bins.
+    pub(super) fn trash() -> Path {
+        Path::from(Key::new(TRASH, ContainerType::Tree))
+    }
+
     /// The bin that is named after an event.
     pub(crate) fn bin(event: Dot) -> Path {
-        Path::from(Key::new(TRASH, ContainerType::Tree)).child(Key::item(event, ContainerType::Map))
+        Path::trash().child(Key::item(event, ContainerType::Map))
+    }
+
+    /// Whether this is a slot such as a deletion writes.
+    pub(super) fn is_slot_of_bin(&self) -> bool {
+        let [Key { name: Name::Str(_), .. }, _, Key { name: Name::Str(name), .. }] = self.keys() else {
+            return false;
+        };
+        self.is_bin() && name.is_empty()
     }
 
     /// Whether this is the path of a bin, or of its slot.
@@ -54,7 +67,7 @@ impl Nodes {
         matches!(self.resolved_location(record), Location::Slot(slot) if self.is_bin(slot.parent))
     }
 
-    /// The records in the bins, in no particular order.
+    /// The records in the bins that are not dormant, in no particular order.
     pub(crate) fn trashed_records(&self) -> Vec<NodeIdx> {
         let mut records = self.records();
         records.retain(|record| self.is_trashed(*record) && !self.is_lifted(*record));

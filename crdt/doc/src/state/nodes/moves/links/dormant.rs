@@ -8,16 +8,30 @@ use std::borrow::Cow;
 use crdt_core::dots::DotStore;
 use crdt_core::{Dot, ReplicaId};
 
+use super::dormant_trash::TrashedEntries;
 use super::{Links, Location};
 use crate::state::State;
 use crate::state::nodes::moves::{Address, Entry, Liveness};
-use crate::state::nodes::{Bounds, NodeIdx, Nodes, View};
+use crate::state::nodes::{Bounds, NodeIdx, NodeRef, Nodes, View};
 use crate::state::path::{ContainerType, Key, Name, Path};
+
+/// Where a dormant record is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Dormant {
+    /// It is deleted for good.
+    Deleted,
+    /// It is in the [trash](super::dormant_trash), and its home still stores its content.
+    Trashed,
+}
 
 impl Links {
     pub(super) fn has_dormant_in(&self, list: NodeIdx) -> bool {
-        let mut later = self.dormant.range((list, Dot::new(ReplicaId::MIN, 0))..);
-        later.next().is_some_and(|(other, _)| *other == list)
+        self.dormant_in(list).next().is_some()
+    }
+
+    fn dormant_in(&self, list: NodeIdx) -> impl Iterator<Item = Dot> {
+        let later = self.dormant.range((list, Dot::new(ReplicaId::MIN, 0))..).map(|(place, _)| *place);
+        later.take_while(move |(other, _)| *other == list).map(|(_, element)| element)
     }
 }
 
@@ -34,7 +48,11 @@ impl Nodes {
         let Some(moves) = self.moves() else { return };
         let mut homes = Vec::new();
         let mut deleted: Vec<(Path, Vec<Dot>)> = Vec::new();
+        let mut trashed = TrashedEntries::default();
         for (home, entry) in moves.entries.iter() {
+            if trashed.add(home, entry) {
+                continue;
+            }
             match (deleted_element(home, entry), deleted.last_mut()) {
                 (Some((list, element)), Some((last, elements))) if last.keys() == list => {
                     elements.push(element)
@@ -43,11 +61,12 @@ impl Nodes {
                 (None, _) => homes.push(home.clone()),
             }
         }
+        let trashed = trashed.finish();
         for (path, elements) in deleted {
             let list = self.node_at(&path);
             for element in elements {
                 if self.has_vanished(list, element) {
-                    self.links_mut().dormant.insert((list, element));
+                    self.links_mut().dormant.insert((list, element), Dormant::Deleted);
                 } else {
                     homes.push(Address(path.child(Key::item(element, ContainerType::Map))));
                 }
@@ -56,7 +75,9 @@ impl Nodes {
             self.list_mut(list);
         }
         self.links_mut().changed_entries = homes;
+        self.load_trash(trashed);
         self.settle_links(&mut |_, _, _| {});
+        self.watch_dormant_trash();
     }
 
     /// Whether an element cannot show before it gets a node. A move in its list shows only one that has content.
@@ -71,10 +92,11 @@ impl Nodes {
     /// Gives an element its node and its record, if it is dormant. That changes nothing for readers.
     #[inline(never)]
     pub(in crate::state::nodes) fn rouse(&mut self, list: NodeIdx, element: Dot) {
-        if !self.links_mut().dormant.remove(&(list, element)) {
-            return;
-        }
+        let Some(dormant) = self.links_mut().dormant.remove(&(list, element)) else { return };
         let node = self.child(list, Key::item(element, ContainerType::Map));
+        if dormant == Dormant::Trashed {
+            return self.link_in_bin(node);
+        }
         self.add_record(node);
         let record = self.links_mut().record_mut(node);
         record.liveness = vec![Liveness::Deleted];
@@ -87,30 +109,58 @@ impl Nodes {
     /// Gives nodes to the dormant records that are missing from [`records_below`](Self::records_below).
     pub(crate) fn rouse_below(&mut self, top: NodeIdx) {
         for list in self.records_below(top).with_dormant {
-            let later = self.links_mut().dormant.range((list, Dot::new(ReplicaId::MIN, 0))..);
-            for (_, element) in Vec::from_iter(later.copied().take_while(|(other, _)| *other == list)) {
-                self.rouse(list, element);
-            }
+            self.rouse_in(list);
         }
     }
 
-    pub(crate) fn rouse_all(&mut self) {
-        for (list, element) in Vec::from_iter(self.dormant()) {
+    pub(in crate::state::nodes) fn rouse_in(&mut self, list: NodeIdx) {
+        for element in Vec::from_iter(self.links_mut().dormant_in(list)) {
             self.rouse(list, element);
         }
     }
 
-    fn dormant(&self) -> impl Iterator<Item = (NodeIdx, Dot)> {
-        self.links.iter().flat_map(|links| links.dormant.iter().copied())
+    /// Rouses the record that a path leads to or into, if that is dormant.
+    pub(crate) fn rouse_on(&mut self, path: &Path) {
+        if let Some(depth) = self.dormant_on(path) {
+            self.node_at(&path.keys()[..depth].into());
+        }
     }
 
-    pub(crate) fn dormant_homes(&self) -> impl Iterator<Item = Path> {
-        self.dormant().map(|(list, element)| self.path(list).child(Key::item(element, ContainerType::Map)))
+    pub(crate) fn rouse_all(&mut self) {
+        self.rouse_trash();
+        for (list, element) in Vec::from_iter(self.dormant(Dormant::Deleted)) {
+            self.rouse(list, element);
+        }
+    }
+
+    pub(super) fn dormant(&self, wanted: Dormant) -> impl Iterator<Item = (NodeIdx, Dot)> {
+        let all = self.links.iter().flat_map(|links| links.dormant.iter());
+        all.filter(move |(_, dormant)| **dormant == wanted).map(|(place, _)| *place)
+    }
+
+    /// What the dormant records of some lists have stored at their homes.
+    pub(in crate::state::nodes) fn dormant_content(
+        &self,
+        lists: &[NodeIdx],
+        visit: &mut dyn FnMut(NodeRef<'_>),
+    ) {
+        for list in lists {
+            for element in self.links.iter().flat_map(|links| links.dormant_in(*list)) {
+                for part in self.get(*list).children_in(Bounds::Named(&Name::Item(element))) {
+                    visit(part);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn dormant_homes(&self, wanted: Dormant) -> impl Iterator<Item = Path> {
+        self.dormant(wanted)
+            .map(|(list, element)| self.path(list).child(Key::item(element, ContainerType::Map)))
     }
 
     pub(in crate::state::nodes) fn is_dormant(&self, parent: NodeIdx, key: &Key) -> bool {
         let (Some(links), Some(element)) = (&self.links, key.item_name()) else { return false };
-        ContainerType::Map.includes(key.ty) && links.dormant.contains(&(parent, element))
+        ContainerType::Map.includes(key.ty) && links.dormant.contains_key(&(parent, element))
     }
 
     /// The number of keys of a path that lead to a dormant record. No other record is stored inside that.
@@ -118,10 +168,10 @@ impl Nodes {
         self.links.as_ref().filter(|links| !links.dormant.is_empty())?;
         let mut parent = self.root();
         for (index, key) in path.keys().iter().enumerate() {
-            match parent.child(key) {
-                Some(child) => parent = child,
-                None => return self.is_dormant(self.number_of(parent)?, key).then_some(index + 1),
+            if self.is_dormant(self.number_of(parent)?, key) {
+                return Some(index + 1);
             }
+            parent = parent.child(key)?;
         }
         None
     }
@@ -131,8 +181,10 @@ impl State {
     /// This state without dormant records, for a rare pass that reads them by their nodes.
     pub(crate) fn roused(&self) -> Cow<'_, State> {
         let mut state = Cow::Borrowed(self);
-        if self.nodes.dormant().next().is_some() {
-            state.to_mut().nodes.rouse_all();
+        if self.nodes.links.as_ref().is_some_and(|links| !links.dormant.is_empty()) {
+            let nodes = &mut state.to_mut().nodes;
+            nodes.rouse_all();
+            nodes.settle_links(&mut |_, _, _| {});
         }
         state
     }

@@ -18,7 +18,7 @@ pub(crate) struct RecordsBelow {
     /// Those that are back at their homes there.
     pub(crate) residents: Vec<NodeIdx>,
     /// The lists there with dormant records, which are not among the absentees.
-    pub(super) with_dormant: Vec<NodeIdx>,
+    pub(in crate::state::nodes) with_dormant: Vec<NodeIdx>,
 }
 
 /// Single records.
@@ -145,6 +145,12 @@ impl Nodes {
         best.map_or_else(|| (self.home_of(node), None), |choice| (choice.slot.clone(), Some(choice.rank.2)))
     }
 
+    /// Whether a record has a move to the trash, even one that has lost against another move.
+    #[cfg(feature = "serde")]
+    pub(crate) fn has_deletion(&self, node: NodeIdx) -> bool {
+        self.record(node).is_some_and(|record| record.choices.iter().any(|it| self.is_bin(it.slot.parent)))
+    }
+
     /// The slots other than its home that a record may take.
     pub(crate) fn reserved_slots(&self, node: NodeIdx) -> Vec<Slot> {
         let home = self.home_of(node);
@@ -227,6 +233,7 @@ impl Nodes {
         }
         let node = self.table.node(node);
         self.record_stored_at(node.parent, &node.key.name, node.key.ty).is_some()
+            || node.namesakes.is_empty() && self.is_dormant(node.parent, &node.key)
     }
 
     /// The records that are at their home under a name, including those that are empty or hidden by another value.

@@ -104,7 +104,11 @@ impl Nodes {
     ) {
         let mut homes = self.moves().map(|moves| moves.written_by(ended)).unwrap_or_default();
         homes.extend(incoming.into_iter().flat_map(Moves::homes));
-        let mut homes = homes.into_iter().cloned().collect();
+        let mut homes: Vec<Address> = homes.into_iter().cloned().collect();
+        // A dormant record has to be linked where its old entry says, or nobody would see it leave the trash.
+        for home in &homes {
+            self.rouse_on(&home.0);
+        }
         self.links_mut().changed_entries.append(&mut homes);
     }
 
@@ -177,6 +181,8 @@ impl Nodes {
                 self.link(record, true);
                 self.note_shown(record);
             }
+            #[cfg(feature = "serde")]
+            self.links_mut().trashed_ids.note_resolved(record);
             self.drop_if_unrecorded(record);
         }
     }
@@ -186,9 +192,12 @@ impl Nodes {
         while let Some(home) = self.links.as_mut().and_then(|links| links.changed_entries.pop()) {
             self.read_entry(&home);
         }
+        if self.is_trash_wanted() {
+            self.rouse_trash();
+        }
     }
 
-    fn read_entry(&mut self, home: &Address) {
+    pub(super) fn read_entry(&mut self, home: &Address) {
         let (placements, liveness) =
             self.moves().and_then(|moves| moves.entry(home)).cloned().unwrap_or_default();
         let node = self.node_at(&home.0);
