@@ -17,7 +17,12 @@ fn main() {
     let years = std::env::args().nth(1).map_or(1, |years| years.parse().expect("a number of years"));
     let writers = years * WRITERS_IN_YEAR;
     println!("| After {writers} writers | `crdt` | Loro | yrs |\n|---|---:|---:|---:|");
-    for (name, visits) in [("Board", board(writers)), ("Text", text(writers))] {
+    let lives = [
+        ("Board", board(writers, false)),
+        ("Board with a trash", board(writers, true)),
+        ("Text", text(writers)),
+    ];
+    for (name, visits) in lives {
         let results = [run::<crdt::Doc>(&visits), run::<loro::LoroDoc>(&visits), run::<yrs::Doc>(&visits)];
         for (_, content) in &results {
             assert!(*content == results[0].1, "the libraries end with different content");
@@ -115,7 +120,7 @@ enum Edit {
     Move { index: usize, key: usize, rank: u32, to: usize },
     Assign { index: usize, key: usize, owner: String },
     Reword { index: usize, key: usize, splice: Splice },
-    Delete { index: usize, key: usize },
+    Delete { index: usize, key: usize, is_declared: bool },
     Type(Splice),
 }
 
@@ -129,6 +134,8 @@ struct Card {
 struct Board {
     dice: Dice,
     cards: Vec<Card>,
+    /// Whether deleted cards go to the trash, which only `crdt` has.
+    is_declared: bool,
 }
 
 impl Board {
@@ -170,12 +177,12 @@ impl Board {
 
     fn delete(&mut self) -> Edit {
         let index = self.dice.below(CARDS);
-        Edit::Delete { index, key: self.cards.remove(index).key }
+        Edit::Delete { index, key: self.cards.remove(index).key, is_declared: self.is_declared }
     }
 }
 
-fn board(writers: usize) -> Vec<Vec<Edit>> {
-    let mut board = Board { dice: Dice(2), cards: Vec::new() };
+fn board(writers: usize, is_declared: bool) -> Vec<Vec<Edit>> {
+    let mut board = Board { dice: Dice(2), cards: Vec::new(), is_declared };
     let mut visits = vec![Vec::from_iter((0..CARDS).map(|key| board.add(key)))];
     for writer in 0..writers {
         let mut edits = vec![board.delete(), board.add(CARDS + writer)];
@@ -223,7 +230,7 @@ trait Replica {
 }
 
 mod with_crdt {
-    use crdt::doc::{TextMut, Tx, Value};
+    use crdt::doc::{Shape, TextMut, Tx, Value};
     use crdt::{Doc, ReplicaId, Replicated};
     use serde_json::json;
 
@@ -258,6 +265,9 @@ mod with_crdt {
             }
             Edit::Reword { index, splice, .. } => {
                 type_in(tx.list("cards").map(*index).unwrap().text("notes"), splice)
+            }
+            Edit::Delete { index, is_declared: true, .. } => {
+                tx.delete_value_with(&format!("/cards/{index}"), &Shape::new().declared()).unwrap()
             }
             Edit::Delete { index, .. } => _ = tx.list("cards").delete(*index),
             Edit::Type(splice) => type_in(tx.text("text"), splice),

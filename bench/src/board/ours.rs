@@ -46,7 +46,7 @@ impl Board for Cards {
             doc.set_author(replica(*agent));
             doc.transact(*time, |tx| edits.iter().for_each(|each| edit(tx, each)));
         }
-        vec![doc.save()]
+        vec![doc.save_quickly()]
     }
 
     fn load(_format: &str, bytes: &[u8], agent: usize) -> Self {

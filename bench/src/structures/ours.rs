@@ -64,7 +64,7 @@ impl Document for Ours {
     }
 
     fn save(&self) -> Vec<u8> {
-        self.doc.save()
+        self.doc.save_quickly()
     }
 
     fn edit(&mut self, edit: &Edit) {

@@ -76,7 +76,7 @@ impl TextPeer for Ours {
     fn save(&mut self, format: &str) -> Vec<u8> {
         match format {
             "delta" => self.doc.delta_since(&VersionVector::new()).to_bytes(),
-            "save" => self.doc.save(),
+            "save" => self.doc.save_quickly(),
             _ => {
                 let mut copy = self.doc.fork(self.doc.author());
                 copy.collect_garbage(self.doc.version());

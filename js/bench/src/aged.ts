@@ -58,7 +58,12 @@ async function measure(open: Open, life: Life) {
 
 const writers = Number(process.argv[2] ?? 1) * WRITERS_IN_YEAR
 console.log(header([`After ${String(writers)} writers`, '`crdt`', 'Loro', 'Yjs', 'Ratio']))
-for (const [name, life] of Object.entries({ Board: agedBoard(writers), Text: agedText(writers) })) {
+const lives = {
+  Board: agedBoard(writers, false),
+  Text: agedText(writers),
+  'Board with a trash': agedBoard(writers, true),
+}
+for (const [name, life] of Object.entries(lives)) {
   const results = []
   for (const { open } of [crdt, loro, yjs]) results.push(await measure(open, life))
   for (const { content } of results) deepStrictEqual(content, results[0]?.content)

@@ -24,6 +24,9 @@ function make(doc: Doc, edit: Edit): void {
         .splice(...edit.splice)
       break
     case 'delete':
+      // The first write with a declared shape makes later deletions go to the trash.
+      if (edit.isDeclared && !doc.map('about').has('name'))
+        doc.map('about').reconcile({ name: 'Board' }, { declared: true })
       cards.delete(edit.index)
       break
     case 'type':

@@ -11,7 +11,7 @@ export type Edit =
   | { kind: 'move'; index: number; key: string; rank: number; to: number }
   | { kind: 'assign'; index: number; key: string; owner: string }
   | { kind: 'reword'; index: number; key: string; splice: Splice }
-  | { kind: 'delete'; index: number; key: string }
+  | { kind: 'delete'; index: number; key: string; isDeclared: boolean }
   | { kind: 'type'; splice: Splice }
 
 export interface Life {
@@ -65,10 +65,10 @@ class Board {
     }
   }
 
-  delete(): Edit {
+  delete(isDeclared: boolean): Edit {
     const { index, card } = this.#pick()
     this.#cards.splice(index, 1)
-    return { kind: 'delete', index, key: card.key }
+    return { kind: 'delete', index, key: card.key, isDeclared }
   }
 
   #pick() {
@@ -87,11 +87,12 @@ class Board {
   }
 }
 
-export function agedBoard(writers: number): Life {
+/** On a declared board, deleted cards go to the trash, which only our package has. */
+export function agedBoard(writers: number, isDeclared: boolean): Life {
   const board = new Board()
   const visits = [Array.from({ length: CARDS }, (_, key) => board.add(String(key)))]
   for (let writer = 0; writer < writers; writer++) {
-    const edits = [board.delete(), board.add(String(CARDS + writer))]
+    const edits = [board.delete(isDeclared), board.add(String(CARDS + writer))]
     for (let count = 0; count < 6; count++) edits.push(board.move(), board.assign(), board.reword())
     visits.push(edits)
   }

@@ -29,7 +29,7 @@ function replicaOf(doc: Doc): Replica {
     receive(updates) {
       for (const update of updates) doc.apply(update)
     },
-    save: () => doc.save(),
+    save: () => doc.saveQuickly(),
     read: (container) => containers[container].toJSON(),
   }
 }
