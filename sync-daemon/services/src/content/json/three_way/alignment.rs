@@ -282,7 +282,10 @@ fn match_blocks(old: &[Part], new: &[Part]) -> Vec<ElementMatch> {
             // A block that is rewritten beside a removed one may be a summary of both.
             let adjoins_removal = is_removed[from.saturating_sub(1)..old.len().min(from + 2)].contains(&true);
             // A line that only resembles one elsewhere must not make those in between seem to have moved.
-            if !gap.old.contains(&from) || adjoins_removal && is_rewritten(&old[from], &new[to]) {
+            let is_doubtful =
+                !gap.old.contains(&from) || adjoins_removal && is_rewritten(&old[from], &new[to]);
+            // Equal lines that are not sure have no words, and are matched once the others have their places.
+            if is_doubtful || old[from] == new[to] {
                 sources[to] = None;
             }
         }
@@ -291,7 +294,7 @@ fn match_blocks(old: &[Part], new: &[Part]) -> Vec<ElementMatch> {
     with_moves(&sources, old.len())
 }
 
-/// A "}" that was first matched with one elsewhere has lost its match by now, although it may not have changed at all.
+/// Matches lines such as "}" in their order, between the lines that are matched already.
 fn match_equal_leftovers(old: &[Part], new: &[Part], sources: &mut [Option<usize>]) {
     let matched = BTreeSet::from_iter(sources.iter().flatten().copied());
     for gap in gaps(&with_moves(sources, old.len()), old.len(), &|_, _| true) {

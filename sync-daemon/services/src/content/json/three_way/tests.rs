@@ -147,7 +147,7 @@ const CASES: &[Case] = &[
     (ALL, text, ["a\nstep\nb", "a\nstep one\nb", "a\nstep\nstep\nb", CONFLICT]),
     (ALL, text, ["1. Mix\n2. Bake", "1. Mix\n2. Bake well", "1. Mix\n2. Stir\n3. Bake", CONFLICT]),
     (NODES, code, ["a()\nb()\nc()", "a()\nx()\nb()\nc()", "a()\nb()\nc()\ny()", "a()\nx()\nb()\nc()\ny()"]),
-    (ALL, text, ["}\na == b\n}\nc(d)\ne", "}\n}\na == b\n}\nc(x)\n}\ne", "}\na = b\n}\n}\nc(d)\ne", "}\n}\na = b\n}\n}\nc(x)\n}\ne"]),
+    (ALL, text, ["\n}\nthey == date(x);\n}\nend", "\n}\n}\nthey == date(x);\n}\nend", "\n}\nthey = date(x);\n}\n}\nend", "\n}\n}\nthey = date(x);\n}\n}\nend"]),
     // Lines whose neighbours have gone elsewhere
     (ALL, text, ["Fruit\napple\nTools\nsaw", "Fruit\napple\npear\nTools\nsaw", "Tools\nsaw\nFruit\napple", CONFLICT]),
     (ALL, text, ["Fruit\napple\nTools\nsaw", "Tools\nsaw\nFruit\napple", "Fruit\napple\npear\nTools\nsaw", CONFLICT]),
