@@ -17,3 +17,4 @@ mod cost;
 #[path = "../support/mod.rs"]
 mod support;
 mod texts;
+mod trash;

@@ -188,7 +188,7 @@ impl<'s> Attempt<'s> {
             return self.changed(Some(stored), before, after);
         }
         // `after` knows the types of its containers, which matters if a tuple around it is replaced.
-        if after.to_value() == *stored { after.clone() } else { Node::of_value(stored) }
+        if after.equals_value(stored) { after.clone() } else { Node::of_value(stored) }
     }
 
     fn changed(&mut self, stored: Option<&'s Value>, before: &'s Node, after: &Node) -> Node {

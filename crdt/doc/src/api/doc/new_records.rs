@@ -54,7 +54,11 @@ impl NewRecords {
 }
 
 impl Doc {
-    pub(crate) fn new_records(&mut self) -> &mut NewRecords {
+    pub(crate) fn new_records(&self) -> &NewRecords {
+        &self.new_records
+    }
+
+    pub(crate) fn new_records_mut(&mut self) -> &mut NewRecords {
         &mut self.new_records
     }
 }

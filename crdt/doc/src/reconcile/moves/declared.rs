@@ -415,7 +415,7 @@ impl<'a> Write<'a> {
         let place = map.container_at(&self.place);
         replace_earlier_copies(map, &self.records, self.start, (place, &|| self.reader?(replaced?)))?;
         for (home, id) in homes {
-            map.0.new_records().add(home, id);
+            map.0.new_records_mut().add(home, id);
         }
         Ok(returned)
     }

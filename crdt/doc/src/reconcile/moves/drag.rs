@@ -37,11 +37,7 @@ pub(super) fn replace_earlier_copies(
         return Ok(());
     }
     let ids = trash.ids(state, &records.shape().id_fields());
-    if !map.0.new_records().iter().any(|copy| copy.may_have(&ids)) {
-        return Ok(());
-    }
-    let copies = Vec::from_iter(map.0.new_records().iter().cloned());
-    let state = map.0.state();
+    let copies = map.0.new_records();
     let reading = LazyCell::new(read_old);
     let read = LazyCell::new(|| reading.as_ref().map(|reading| Namesakes::of(reading, records)));
     let nodes = state.nodes();
@@ -70,7 +66,8 @@ pub(super) fn replace_earlier_copies(
             continue;
         };
         // Deleting the later of two records only takes a duplicate away.
-        let is_later = copies[..=age].iter().any(|later| original.keys().starts_with(later.home.keys()));
+        let is_later =
+            copies.iter().take(age + 1).any(|later| original.keys().starts_with(later.home.keys()));
         if is_later || !is_untouched(state, copy, &original) {
             continue;
         }
@@ -88,7 +85,7 @@ pub(super) fn replace_earlier_copies(
         let is_whole = read_original().is_some_and(|read| is_copy(&read))
             || !would_gain_fields(&new, &stored, records.shape());
         if is_whole && (is_one_action || is_copy_of(&new, &stored)) {
-            drags.push((copy, original, id.1.clone(), new));
+            drags.push((copy.home.clone(), original, id.1.clone(), new));
         }
     }
     if drags.is_empty() {
@@ -98,7 +95,7 @@ pub(super) fn replace_earlier_copies(
     let document = map.0.state().value();
     let shown = Namesakes::of(&document, records);
     for (copy, original, id, new) in drags {
-        if !shown.exceed(1, &id, &new) && replace_copy(&mut map.0, &copy.home, &original).is_some() {
+        if !shown.exceed(1, &id, &new) && replace_copy(&mut map.0, &copy, &original).is_some() {
             write_node(&mut MapMut(map.0.at(&original)), &[], new, &Shape::new(), Mode::Reconcile)?;
         }
     }

@@ -3,16 +3,24 @@
 //! Ids repeat in ordinary documents, as when the answers of each room carry the ids of their questions. Such an id says
 //! nothing about where a record has come from, so the record neither moves nor comes back by it.
 
+use std::borrow::Cow;
+
 use crdt_core::internal::sorted::SortedMap;
+use smallvec::SmallVec;
 
 use super::records::Records;
 use crate::matching::ids::is_stored_by_id;
 use crate::matching::relocated::is_alike;
-use crate::value::Value;
 use crate::value::convert::node::Node;
+use crate::value::{Scalar, Value};
 
-/// The records of a value by their ids, as JSON.
-pub(super) struct Namesakes<'v>(SortedMap<String, Vec<&'v Value>>);
+/// The records of a value by their ids.
+pub(super) struct Namesakes<'v>(SortedMap<Cow<'v, Scalar>, SmallVec<[&'v Value; 1]>>);
+
+/// An id that is a map or a list counts by its JSON.
+fn key_of(id: &Value) -> Cow<'_, Scalar> {
+    id.as_scalar().map_or_else(|| Cow::Owned(id.to_string().into()), Cow::Borrowed)
+}
 
 impl<'v> Namesakes<'v> {
     pub(super) fn of(value: &'v Value, records: &Records) -> Self {
@@ -26,7 +34,7 @@ impl<'v> Namesakes<'v> {
         if let Some((_, id)) = records.id(value)
             && key.is_none_or(|key| is_stored_by_id(key, id))
         {
-            self.0.entry(id.to_string()).or_default().push(value);
+            self.0.entry(key_of(id)).or_default().push(value);
         }
         match value {
             Value::Scalar(_) => {}
@@ -45,13 +53,16 @@ impl<'v> Namesakes<'v> {
 
     /// The records that have an id and the type of `record`.
     pub(super) fn holders(&self, id: &Value, record: &Node) -> Vec<&'v Value> {
-        let holders = self.0.get(&id.to_string()).into_iter().flatten();
-        holders.copied().filter(|holder| is_alike(holder, record)).collect()
+        self.with_id(id).iter().copied().filter(|holder| is_alike(holder, record)).collect()
     }
 
     /// Whether more than `limit` records have an id and the type of `record`. A column and a card may both have the id 1.
     pub(super) fn exceed(&self, limit: usize, id: &Value, record: &Node) -> bool {
-        let holders = self.0.get(&id.to_string()).filter(|holders| holders.len() > limit);
-        holders.into_iter().flatten().filter(|holder| is_alike(holder, record)).nth(limit).is_some()
+        let holders = self.with_id(id);
+        holders.len() > limit && holders.iter().filter(|holder| is_alike(holder, record)).nth(limit).is_some()
+    }
+
+    fn with_id(&self, id: &Value) -> &[&'v Value] {
+        self.0.get(&*key_of(id)).map_or(&[], SmallVec::as_slice)
     }
 }

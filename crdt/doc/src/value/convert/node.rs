@@ -233,6 +233,20 @@ impl Node {
         }
     }
 
+    /// Whether [`to_value`](Self::to_value) would give this value.
+    pub(crate) fn equals_value(&self, value: &Value) -> bool {
+        match (self, value) {
+            (Node::Scalar(a, _), Value::Scalar(b)) => a == b,
+            (Node::List(a, _), Value::List(b)) => {
+                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.equals_value(b))
+            }
+            (Node::Map(a, ..), Value::Map(b)) => {
+                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.0 == b.0 && a.1.equals_value(b.1))
+            }
+            _ => false,
+        }
+    }
+
     /// Whether this is null, false, zero or empty, or a tuple or struct of such values.
     fn is_blank(&self) -> bool {
         match self {

@@ -301,7 +301,11 @@ fn has_map(value: &Value) -> bool {
 
 #[cfg(feature = "serde")]
 impl Place<'_> {
-    pub(crate) fn new_records(&mut self) -> &mut NewRecords {
+    pub(crate) fn new_records(&self) -> &NewRecords {
         self.doc.new_records()
+    }
+
+    pub(crate) fn new_records_mut(&mut self) -> &mut NewRecords {
+        self.doc.new_records_mut()
     }
 }
