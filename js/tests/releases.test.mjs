@@ -11,6 +11,8 @@ import { Random } from './doc/random.mjs'
 /** Set SEEDS to search for longer, and FIRST_SEED to search elsewhere. */
 const SEEDS = Number(process.env.SEEDS ?? 40)
 const FIRST_SEED = Number(process.env.FIRST_SEED ?? 0)
+/** In these runs, a log meets a set, is dragged to a list with another schema, or is part of a record that stands for a string. */
+const LOG_SEEDS = [73, 889, 679]
 
 const CHOICES = ['low', 'high', 'critical']
 const word = n => `w${String(n).padStart(4, '0')}.`
@@ -200,8 +202,10 @@ class Run {
     else if (mine.field !== undefined) assert.notDeepEqual(overlaps, [], 'a lost edit is not reported')
     if (hasSameField && ['string', 'text', 'counter'].includes(mine.field.leaf)) assert.equal(overlaps.length, 1)
     if (isPossible && mine.field?.leaf && theirs.field?.leaf && !hasSameField) assert.deepEqual(overlaps, [])
-    // An undo reverts neither a max register nor an entry of a log.
-    if (!['max', 'log'].includes(mine.field?.leaf) && undo.undo()) {
+    // An undo reverts neither a max register nor an entry of a log, and a redo cannot remove a max register that it has put back.
+    const isMax = field => field.key === mine.field?.key && field.leaf === 'max'
+    const replacesMax = mine.field?.fields && this.releases.some(({ fields }) => fields[0].fields.some(isMax))
+    if (!['max', 'log'].includes(mine.field?.leaf) && !replacesMax && undo.undo()) {
       assert.deepEqual(normal(this.doc.toJSON()), before, 'the form is not one undo step')
       undo.redo()
     }
@@ -210,7 +214,7 @@ class Run {
 }
 
 test('the fourth law holds for generated releases', () => {
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (const seed of [...LOG_SEEDS, ...Array.from({ length: SEEDS }, (_, index) => FIRST_SEED + index)]) {
     const random = new Random(seed + 1)
     const run = new Run(random)
     try {

@@ -32,8 +32,10 @@ import { rulesOfValue } from './varying.js'
 
 type Entries = Record<string, unknown>
 
-/** The records of a value that may move, by their schemas and identities. */
-type RecordIndex = Map<Parts | undefined, Map<string, unknown[]>>
+type Kind = string | Parts | undefined
+
+/** The records of a value that may move, by their kinds and identities. */
+type RecordIndex = Map<Kind, Map<string, unknown[]>>
 
 /** A declared shape that takes nothing inside the value for a record, not even the rows of a tree. */
 const NO_RECORDS_INSIDE: Rules = [['movable', ''], ['declared'], ['placed']]
@@ -61,6 +63,8 @@ export function reconcile(
     const top = raw.pointer(locator) ?? ''
     for (const change of plan.variantChanges) noteVariants(engine, top, change)
     for (const { map, key, field, input, isNew } of plan.replacements) {
+      // A record that has come back may have kept a value of another type, which the app has read as this map.
+      if (isNew && isScalar(raw.get(new Locator(raw.addressAt(top + map)), Expected.Any) ?? {})) continue
       const parent = new MapHandle(engine, raw.addressAt(top + map))
       // A record that has come back from the trash has brought its own container, with the edits of others.
       const isBack = records !== undefined && isNew && parent.has(key)
@@ -83,8 +87,9 @@ function appendToLog(map: MapHandle, key: string, entries: Scalar[]): boolean {
   // A log would hide a list that another release has stored.
   const isList = map.engine.raw.get(new Locator(map.address + segment(key)), Expected.List) !== undefined
   if (isList || !Array.isArray(stored) || entries.length <= stored.length) return false
-  if (!isEqual(entries.slice(0, stored.length), stored)) return false
   const log = map.log(key)
+  // Another release may have a set here, which would hide the log.
+  if (!isEqual(log.toJSON(), stored) || !isEqual(entries.slice(0, stored.length), stored)) return false
   for (const entry of entries.slice(stored.length)) log.append(entry)
   return true
 }
@@ -92,6 +97,13 @@ function appendToLog(map: MapHandle, key: string, entries: Scalar[]): boolean {
 /** The rules with which a declared schema would write a new value. */
 export function rulesFor(field: Field, value: unknown, records: Records): Rules {
   return new Plan(field, value, undefined, records).rules
+}
+
+/** Two lists may describe their records by equal schemas instead of by one, and Rust moves a record between those too. */
+function kindOf({ parts }: Field): Kind {
+  if (parts === undefined || parts.areAlike) return parts
+  const keys = (parts.variants?.all ?? [parts]).flatMap((variant) => variant.keys)
+  return JSON.stringify(keys.sort())
 }
 
 /** The id of a record, or else its content. */
@@ -180,12 +192,13 @@ class Plan {
       const position = below(at, parts, key)
       if (this.#mayMove(part, value, position, Array.isArray(stored))) {
         this.#movablePatterns.add(position.pattern)
-        const records = index.get(part.parts) ?? new Map<string, unknown[]>()
+        const kind = kindOf(part)
+        const records = index.get(kind) ?? new Map<string, unknown[]>()
         const identity = identityOf(part, value, this.#scope)
         const namesakes = records.get(identity) ?? []
         namesakes.push(value)
         records.set(identity, namesakes)
-        index.set(part.parts, records)
+        index.set(kind, records)
       }
       this.#findRecords(part, value, position, index)
     }
@@ -207,7 +220,7 @@ class Plan {
     // A record with another id goes to the trash, and takes its unknown keys with it.
     const hasId = idOf(input, scope) !== undefined
     const isReplaced = this.#declared !== undefined && hasId && idOf(inPlace, scope) !== undefined
-    const namesakes = this.#storedRecords.get(field.parts)?.get(identity) ?? []
+    const namesakes = this.#storedRecords.get(kindOf(field))?.get(identity) ?? []
     // An id that repeats names no record. Records without ids are equal in all that the app sees, so any of them will do.
     const isNamed = !hasId || (namesakes.length === 1 && this.#countWritten(field, identity) === 1)
     return (isNamed ? namesakes.at(-1) : undefined) ?? (isReplaced ? undefined : inPlace)
@@ -218,7 +231,7 @@ class Plan {
       this.#writtenRecords = new Map()
       this.#findRecords(this.#field, this.#input, TOP, this.#writtenRecords)
     }
-    return this.#writtenRecords.get(field.parts)?.get(identity)?.length ?? 0
+    return this.#writtenRecords.get(kindOf(field))?.get(identity)?.length ?? 0
   }
 
   #storedForm(field: Field, input: unknown, inPlace: unknown, at: Position, isElement = false): unknown {

@@ -28,12 +28,35 @@ pub(super) fn keep_unread(written: &mut Node, read: &Value, stored: &Value, shap
         match stored.get(key) {
             Some(stored) if stored == read => {}
             Some(stored) => {
-                *field = Node::of_value(&changes::apply_as_read(stored, &Node::of_value(read), field));
+                let before = Node::of_value(read);
+                let kept = if is_unchanged(field, read) {
+                    stored
+                } else {
+                    &changes::apply_as_read(stored, &before, field)
+                };
+                *field = Node::of_value(kept);
                 // The rules pass over a value of another type, and so cannot fail.
                 _ = shape.below(std::slice::from_ref(key)).lenient().apply_at(field, &Vec::new);
             }
             None if field.to_value() == *read => _ = fields.remove(key),
             None => {}
         }
+    }
+}
+
+/// Whether an app has written what it has read. JavaScript leaves out logs, which it writes in a later step.
+fn is_unchanged(written: &Node, read: &Value) -> bool {
+    match (written, read) {
+        (Node::Map(entries, ..), Value::Map(read)) => {
+            let is_same = |(key, read): (&String, &Value)| match entries.get(key) {
+                Some(entry) => is_unchanged(entry, read),
+                None => read.as_list().is_some_and(<[Value]>::is_empty),
+            };
+            entries.keys().all(|key| read.contains_key(key)) && read.iter().all(is_same)
+        }
+        (Node::List(elements, _), Value::List(read)) => {
+            elements.len() == read.len() && elements.iter().zip(read).all(|(it, read)| is_unchanged(it, read))
+        }
+        _ => written.equals_value(read),
     }
 }
