@@ -13,6 +13,7 @@ import { MapHandle } from '../handles/nested.js'
 import { idOf, scopeOfLists, type IdScope } from '../ids.js'
 import { Locator } from '../locator.js'
 import { pack, setEntry } from '../packed.js'
+import { keysOf } from '../patch.js'
 import type { Scalar, Value } from '../types.js'
 import { applyChanges, readerOf, readingOf, type Overlap } from './changes.js'
 import { below, partsOf, TOP, type Position } from './parts.js'
@@ -64,7 +65,7 @@ export function reconcile(
     for (const change of plan.variantChanges) noteVariants(engine, top, change)
     for (const { map, key, field, input, isNew } of plan.replacements) {
       // A record that has come back may have kept a value of another type, which the app has read as this map.
-      if (isNew && isScalar(raw.get(new Locator(raw.addressAt(top + map)), Expected.Any) ?? {})) continue
+      if (isNew && records !== undefined && isInPlainValue(engine, top + map)) continue
       const parent = new MapHandle(engine, raw.addressAt(top + map))
       // A record that has come back from the trash has brought its own container, with the edits of others.
       const isBack = records !== undefined && isNew && parent.has(key)
@@ -79,6 +80,20 @@ export function reconcile(
     }
   })
   return overlaps
+}
+
+/** Whether a pointer leads to or into a plain value, even one in a set or a log. */
+function isInPlainValue({ raw }: Engine, pointer: string): boolean {
+  const valueAt = (path: string): unknown => raw.get(new Locator(raw.addressAt(path)), Expected.Any)
+  // The entries of a set or a log have no addresses, so it takes the value around them to find out.
+  for (let path = pointer; path !== ''; path = path.slice(0, path.lastIndexOf('/'))) {
+    const value = valueAt(path)
+    if (value === undefined) continue
+    const [index] = keysOf(pointer.slice(path.length))
+    if (Array.isArray(value)) return index !== undefined && isScalar(value[Number(index)])
+    return value !== null && isScalar(value)
+  }
+  return false
 }
 
 /** Appends the entries that a log lacks, which keeps those that others append. Returns false if the new value changes others. */
