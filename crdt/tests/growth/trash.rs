@@ -10,8 +10,9 @@ fn shape() -> Shape {
     Shape::new().declared().text("/**/notes")
 }
 
+/// The ids of its steps repeat in every card.
 fn card(n: usize) -> Json {
-    json!({"id": n, "title": "Tea", "notes": "Green."})
+    json!({"id": n, "title": "Tea", "notes": "Green.", "steps": [{"id": "boil"}, {"id": "pour"}]})
 }
 
 /// A board with 100 cards, and some more in the trash.
@@ -44,7 +45,7 @@ fn most_of_the_work_for_a_loaded_trash_waits_until_it_is_read() {
         delete(&mut doc);
         doc
     });
-    let ((), rousing) = measure(|| doc.rouse_trash());
+    let ((), rousing) = measure(|| doc.load_trash());
     assert!(rousing.allocations > opening.allocations, "{rousing:?} after {opening:?}");
 }
 

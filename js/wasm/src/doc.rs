@@ -76,7 +76,7 @@ impl RawDoc {
         // Otherwise the reader works on a copy.
         if let (None, Ok(mut doc)) = (&self.transaction, self.doc.try_borrow_mut()) {
             keep_room();
-            doc.rouse_trash();
+            doc.load_trash();
         }
         self.read()
     }

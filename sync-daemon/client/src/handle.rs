@@ -172,7 +172,11 @@ impl<T: Content> Handle<T> {
     /// # Errors
     /// Those of [`edit`](Self::edit).
     pub async fn trash(&self) -> Result<Vec<Trashed>, HandleError> {
-        self.edit(|doc, _| doc.trash()).await
+        self.edit(|doc, _| {
+            doc.load_trash();
+            doc.trash()
+        })
+        .await
     }
 
     /// Calls `edit` with the raw document and the time in milliseconds, as for rich text or to empty the trash.

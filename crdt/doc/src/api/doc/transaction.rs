@@ -170,7 +170,7 @@ impl Doc {
         edit: impl FnOnce(&mut Tx<'_>),
     ) -> Inverses {
         // The steps may be older than a load, and name any record in the trash.
-        self.rouse_trash();
+        self.load_trash();
         self.observers.begin_undo();
         let result = self.run(now_ms, |tx| {
             edit(tx);
@@ -222,7 +222,7 @@ impl Doc {
         self.observers.commit_transaction(&mut self.state, origin, now_ms);
         // Typing settles no links, and must not make a reader of the trash copy the document after each key.
         if self.state.nodes().is_trash_wanted() {
-            self.rouse_trash();
+            self.load_trash();
         }
     }
 

@@ -71,7 +71,7 @@ impl Place<'_> {
 
     /// The deleted records that may be or hold one with some ids in a field.
     #[cfg(feature = "serde")]
-    pub(crate) fn deleted_with_ids(&mut self, field: &str, ids: &[u64]) -> Vec<NodeIdx> {
+    pub(crate) fn deleted_with_ids(&mut self, field: &str, ids: &[(u64, bool)]) -> Vec<NodeIdx> {
         self.doc.editing().0.deleted_with_ids(field, ids)
     }
 

@@ -183,9 +183,11 @@ fn deleted_namesakes(map: &mut MapMut<'_>, records: &[NewRecord]) -> Vec<NodeIdx
     if !map.0.state().nodes().has_deletions() {
         return Vec::new();
     }
-    let mut by_field = SortedMap::<&str, Vec<u64>>::new();
-    for (field, id) in records.iter().filter_map(|record| record.id.as_ref()) {
-        by_field.entry(field).or_default().push(*id);
+    let mut by_field = SortedMap::<&str, Vec<(u64, bool)>>::new();
+    for NewRecord { id, is_part, .. } in records {
+        if let Some((field, id)) = id {
+            by_field.entry(field).or_default().push((*id, *is_part));
+        }
     }
     let mut found = SortedSet::new();
     for (field, ids) in by_field {

@@ -66,9 +66,20 @@ impl Doc {
         records.into_iter().filter_map(|record| Trashed::of(&state, record)).collect()
     }
 
-    /// Prepares for reading the trash or the conflicts of a loaded document, which otherwise has to copy it.
-    #[doc(hidden)]
-    pub fn rouse_trash(&mut self) {
+    /// Loads the records in the trash, which a saved document leaves for later. That changes no result.
+    ///
+    /// Until then, [`trash`](Self::trash) and [`conflicts`](Self::conflicts) load them into a copy, and leave it to the next
+    /// change to load them here. So this only helps a program that calls those often between two changes.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let file = Doc::new(ReplicaId::from_u128(1)).save();
+    /// let mut doc = Doc::load(&file, ReplicaId::from_u128(2))?;
+    /// doc.load_trash();
+    /// assert!(doc.trash().is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn load_trash(&mut self) {
         let nodes = self.editing().0.nodes_mut();
         if nodes.has_dormant_trash() || nodes.is_trash_wanted() {
             nodes.rouse_trash();

@@ -19,6 +19,8 @@ pub(super) struct TrashedIds(SortedMap<String, Index>);
 struct Index {
     /// The hash of each id, with the home of the deleted record that it is in.
     homes: SortedSet<(u64, Path)>,
+    /// The hashes of the ids that were not inside another record with an id when they were deleted.
+    outermost: SortedSet<u64>,
     /// The edits up to this version are in it.
     version: VersionVector,
     /// The records that have been resolved again since then.
@@ -49,12 +51,30 @@ pub(crate) fn add_ids(view: &View<'_>, fields: &[&str], ids: &mut Vec<u64>) {
     }
 }
 
+/// Like [`add_ids`], without looking inside the records that have an id.
+fn add_outermost_ids(view: &View<'_>, field: &str, ids: &mut SortedSet<u64>) {
+    if let Some(id) = (view.ty() == ContainerType::Map).then(|| view.entry_value(field)).flatten() {
+        ids.insert(hash_of_id(&id));
+        return;
+    }
+    for (key, child) in view.children() {
+        if matches!(key.ty, ContainerType::Map | ContainerType::List) {
+            add_outermost_ids(&child, field, ids);
+        }
+    }
+}
+
 impl Index {
     /// The index of the dormant records, in which all others are still to be looked at.
     fn new(state: &State, field: &str) -> Index {
         let nodes = state.nodes();
         let resolved = nodes.records().into_iter().collect();
-        let mut index = Index { homes: SortedSet::new(), version: state.version().clone(), resolved };
+        let mut index = Index {
+            homes: SortedSet::new(),
+            outermost: SortedSet::new(),
+            version: state.version().clone(),
+            resolved,
+        };
         for (list, element) in nodes.dormant(Dormant::Trashed) {
             let key = Key::item(element, ContainerType::Map);
             index.add(&nodes.view(list).stored_child(&key), &nodes.path(list).child(key), field);
@@ -66,6 +86,7 @@ impl Index {
         let mut ids = Vec::new();
         add_ids(record, &[field], &mut ids);
         self.homes.extend(ids.into_iter().map(|id| (id, home.clone())));
+        add_outermost_ids(record, field, &mut self.outermost);
     }
 
     /// Reads the deleted records again that something has moved into, or been written to.
@@ -95,13 +116,17 @@ impl Nodes {
 
 impl State {
     /// The deleted records that may be or hold one with some id in a field. This rouses them.
-    pub(crate) fn deleted_with_ids(&mut self, field: &str, ids: &[u64]) -> Vec<NodeIdx> {
+    ///
+    /// Each id comes with whether its record is a part of another new one. Such a record is never taken out of a deleted
+    /// one, so the items of a checklist that every card has do not rouse every card.
+    pub(crate) fn deleted_with_ids(&mut self, field: &str, ids: &[(u64, bool)]) -> Vec<NodeIdx> {
         let known = self.nodes.links_mut().trashed_ids.0.remove(field);
         let mut index = known.unwrap_or_else(|| Index::new(self, field));
         index.update(self, field);
 
         let mut homes = SortedSet::new();
-        for id in SortedSet::from_iter(ids) {
+        let wanted = ids.iter().filter(|(id, is_part)| !is_part || index.outermost.contains(id));
+        for id in SortedSet::from_iter(wanted.map(|(id, _)| id)) {
             let later = index.homes.range((*id, Path::default())..);
             homes.extend(later.take_while(|(other, _)| other == id).map(|(_, home)| home.clone()));
         }
