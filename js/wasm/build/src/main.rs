@@ -25,7 +25,7 @@ fn main() -> Result<()> {
     let target_dir = env::var_os("CARGO_TARGET_DIR").map_or(crate_dir.join("target"), PathBuf::from);
     // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
     // is about as fast as with "s", and much smaller.
-    let main = compile(crate_dir, &target_dir, "crdt-wasm", "-Cllvm-args=-inline-threshold=40")?;
+    let main = compile(crate_dir, &target_dir, "crdt-wasm", "-Cllvm-args=-inline-threshold=35")?;
     let finished = embed(&main, &out, "")?;
     // Apps that use the slim entry points serve this file.
     fs::write(out.join("crdt.wasm"), finished)?;
