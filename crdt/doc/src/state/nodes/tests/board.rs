@@ -6,7 +6,8 @@ use super::api::Shape;
 use super::dice::Dice;
 
 const COLUMNS: [&str; 2] = ["todo", "done"];
-const NOTES: [&str; 4] = ["", "buy milk", "buy oat milk\ncall Ada\n", "call Ada\nbring a tent\n"];
+/// Each has one line, because 0.5.0, with which these sessions are compared, divides the edits of several lines differently.
+const NOTES: [&str; 4] = ["", "buy milk", "buy oat milk; call Ada.", "call Ada; bring a tent."];
 
 /// How a session writes its board. Moves change the format of a document, so some sessions do without them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
