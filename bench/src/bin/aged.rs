@@ -17,11 +17,8 @@ fn main() {
     let years = std::env::args().nth(1).map_or(1, |years| years.parse().expect("a number of years"));
     let writers = years * WRITERS_IN_YEAR;
     println!("| After {writers} writers | `crdt` | Loro | yrs |\n|---|---:|---:|---:|");
-    let lives = [
-        ("Board", board(writers, false)),
-        ("Board with a trash", board(writers, true)),
-        ("Text", text(writers)),
-    ];
+    let lives =
+        [("Board", board(writers, false)), ("Declared board", board(writers, true)), ("Text", text(writers))];
     for (name, visits) in lives {
         let results = [run::<crdt::Doc>(&visits), run::<loro::LoroDoc>(&visits), run::<yrs::Doc>(&visits)];
         for (_, content) in &results {

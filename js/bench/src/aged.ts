@@ -61,7 +61,7 @@ console.log(header([`After ${String(writers)} writers`, '`crdt`', 'Loro', 'Yjs',
 const lives = {
   Board: agedBoard(writers, false),
   Text: agedText(writers),
-  'Board with a trash': agedBoard(writers, true),
+  'Declared board': agedBoard(writers, true),
 }
 for (const [name, life] of Object.entries(lives)) {
   const results = []

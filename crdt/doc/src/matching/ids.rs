@@ -63,9 +63,11 @@ pub fn record_id<'f, 'v>(
 }
 
 /// The least length of a key that is taken for a random id.
+#[cfg(feature = "serde")]
 const MIN_RANDOM_KEY: usize = 20;
 
 /// Whether a key looks like a UUID or another id that no second replica would choose.
+#[cfg(feature = "serde")]
 pub(crate) fn is_random(key: &str) -> bool {
     key.len() >= MIN_RANDOM_KEY
         && key.bytes().any(|byte| byte.is_ascii_digit())
