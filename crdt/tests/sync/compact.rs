@@ -133,6 +133,10 @@ fn an_app_with_only_its_initial_content_stores_the_compact_delta() {
     }
     while app.poll_output().is_some() {}
     assert!(AnyDoc::is_compact(Kind::DOC, &download_from(ship, &mut app)));
+
+    let mut other = node(3, Role::Daemon);
+    sync_without([&mut app, &mut other], LinkId(2), 0);
+    assert_same(&app, &other);
 }
 
 #[test]

@@ -607,14 +607,16 @@ impl<D: Document> Resident<D> {
                 return Err(ApplyError::Refused("the document would have too many writers"));
             }
         }
-        let applied = if D::is_compact(self.doc.kind(), delta) {
+        let is_compact = D::is_compact(self.doc.kind(), delta);
+        let applied = if is_compact {
             // The node has expanded or refused those that it does not trust.
             self.doc.apply_stored(delta)?
         } else {
             apply_as_peer(&mut self.doc, delta, latest)?
         };
-        let is_all_new = applied.novel == delta.spans;
-        let change = || if is_all_new { delta.clone() } else { self.delta_of(&applied.novel) };
+        // A compact delta repeats at most the initial content, and leaving that out would decode all of it.
+        let is_kept_whole = is_compact || applied.novel == delta.spans;
+        let change = || if is_kept_whole { delta.clone() } else { self.delta_of(&applied.novel) };
         let change = (!applied.novel.is_empty()).then(|| Arc::new(change()));
         Ok((applied, change))
     }
