@@ -600,6 +600,10 @@ export class Session {
   #noteRight(name: string): void {
     const { rights } = this.#data
     for (const interest of this.#interests) {
+      // The daemon's limit may have arrived after its greeting, when the whole prefix seemed writable.
+      const seemsWritable = interest.isPrefix && rights.canWrite(interest) === true
+      if (seemsWritable && includes(interest, name) && this.raw.canWrite(this.#idOf(name)) === false)
+        this.#noteRightsInPrefixes()
       // One answer for a whole prefix saves an entry for each of its documents.
       const isCovered = interest.isPrefix && rights.canWrite(interest) !== undefined
       if (isCovered || !includes(interest, name)) continue
