@@ -30,3 +30,8 @@ export function comparison(timings: readonly (Timing | undefined)[]): string[] {
   const ratio = best(timings.slice(0, 1)) / best(timings.slice(1))
   return [...cells, ratio > 0 && Number.isFinite(ratio) ? format(ratio) : '–']
 }
+
+export function median(values: readonly number[]): number {
+  const sorted = [...values].sort((a, b) => a - b)
+  return sorted[sorted.length >> 1] ?? NaN
+}

@@ -1,5 +1,3 @@
-import { randomBytes } from 'node:crypto'
-
 import { LoroDoc, LoroMap, LoroText } from 'loro-crdt'
 
 import type { Replica } from './replica.js'
@@ -38,7 +36,8 @@ export function open(file?: Uint8Array): Replica {
   const doc = file === undefined ? new LoroDoc() : LoroDoc.fromSnapshot(file)
   return {
     visit(edits) {
-      doc.setPeerId(randomBytes(8).readBigUInt64LE())
+      const [id = 0n] = crypto.getRandomValues(new BigUint64Array(1))
+      doc.setPeerId(id)
       for (const edit of edits) make(doc, edit)
       doc.commit()
     },
