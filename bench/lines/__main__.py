@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from idle import Settings
-from trial import Program, Trial, scenarios
+from trial import BUSY_SCENARIOS, Program, Trial, scenarios
 
 
 def parse_program(kind: str, argument: str) -> Program:
@@ -36,8 +36,8 @@ def parse_arguments() -> argparse.Namespace:
         )
     defaults = Settings()
     names = list(scenarios("daemon", defaults))
-    slow = [name for name in names if not name.startswith(("loopback", "idle"))]
-    parser.add_argument("--only", nargs="+", choices=names, default=slow, help="default: all but loopback and idle*")
+    slow = [name for name in names if not name.startswith((*BUSY_SCENARIOS, "idle"))]
+    parser.add_argument("--only", nargs="+", choices=names, default=slow, help="default: those on slow lines")
     parser.add_argument("--runs", type=int, default=1, help="print the median of this many runs (default: 1)")
     parser.add_argument("--jobs", type=int, default=32, help="trials on slow lines that run at once (default: 32)")
     idle = parser.add_argument_group("idle scenarios")
@@ -96,8 +96,8 @@ def main() -> int:
     arguments = parse_arguments()
     settings = Settings(arguments.settle, arguments.window, arguments.sites, arguments.crowd)
     trials = plan(arguments.programs, arguments.only, arguments.runs, settings)
-    waiting = [trial for trial in trials if trial.scenario != "loopback"]
-    busy = [trial for trial in trials if trial.scenario == "loopback"]
+    waiting = [trial for trial in trials if trial.scenario not in BUSY_SCENARIOS]
+    busy = [trial for trial in trials if trial.scenario in BUSY_SCENARIOS]
     with ThreadPoolExecutor(arguments.jobs) as pool:
         results = list(pool.map(Trial.run, waiting))
     for trial in busy:

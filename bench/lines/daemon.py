@@ -6,30 +6,31 @@ import json
 import secrets
 import ssl
 import subprocess
-import time
+import threading
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from network import Host, Line
+from network import Host
 from records import receipt
 from waiting import wait_until
 
 PORTS = itertools.count(7001)
 
 
-def make_certificate(line: Line) -> None:
-    """Writes cert.pem and key.pem, for both ends of a line."""
+def make_certificate(hosts: list[Host]) -> None:
+    """Writes cert.pem and key.pem, for all these hosts."""
     request = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=hub -addext"
-    names = f"subjectAltName=IP:{line.hub.address},IP:{line.site.address}"
+    names = "subjectAltName=" + ",".join(f"IP:{host.address}" for host in hosts)
     subprocess.run([*request.split(), names], check=True, capture_output=True)
 
 
 class Credentials:
-    """A certificate for both ends of a line, a key, and tokens for the daemons and for the benchmark."""
+    """A certificate for some hosts, a key, and tokens for the daemons and for the benchmark."""
 
-    def __init__(self, program: str, line: Line) -> None:
-        make_certificate(line)
+    def __init__(self, program: str, hosts: list[Host]) -> None:
+        make_certificate(hosts)
         Path("keys").write_text(secrets.token_hex(32))
         issue = [program, "access-token", "--keys", "keys", "--write", "*"]
         peer_token = subprocess.check_output([*issue, "--daemon"], text=True).strip()
@@ -39,24 +40,32 @@ class Credentials:
 
 
 class Daemon:
-    def __init__(self, program: str, host: Host, *flags: str, token: str | None = None) -> None:
+    """`linking` are the flags by which it links to others, if `restart_alone` is to leave them out."""
+
+    def __init__(self, program: str, host: Host, *flags: str, token: str | None = None, linking: Sequence[str] = ()) -> None:
         port = next(PORTS)
         self.address = (host.address, port)
         self._tls = ssl.create_default_context(cafile="cert.pem") if "--tls-cert" in flags else None
         self.url = f"{'wss' if self._tls else 'ws'}://{host.address}:{port}"
         self._headers = {"Content-Type": "application/json", "Accept": "application/json"}
         self._name = f"daemon-{port}"
-        self._command = [*host.enter, program, "run", "--listen", f"{host.address}:{port}", *flags]
-        self._command += ["--name", self._name, "--data-dir", self._name]
+        self._command = [*host.enter, program, "run", "--name", self._name, "--data-dir", self._name, *flags]
+        self._linking = linking
+        self._port = port
         if token:
             self._headers["Authorization"] = f"Bearer {token}"
         else:
             self._command.append("--insecure")
-        self._start()
+        self._start(port, *linking)
 
-    def _start(self, *flags: str) -> None:
+    def _start(self, port: int, *flags: str) -> None:
+        self.address = (self.address[0], port)
+        # Each thread keeps its connection, because a TLS handshake would cost the daemon more than the request.
+        self._connections = threading.local()
+        command = [*self._command, "--listen", f"{self.address[0]}:{port}", *flags]
         with open(f"{self._name}.log", "ab") as log:
-            self._process = subprocess.Popen([*self._command, *flags], stdout=log, stderr=log)
+            self._process = subprocess.Popen(command, stdout=log, stderr=log)
+        self.pid = self._process.pid
         wait_until("a daemon to start", self._is_ready, step=0.02)
 
     def _is_ready(self) -> bool:
@@ -68,23 +77,39 @@ class Daemon:
             return False
         return status == 200
 
-    def restart(self, *flags: str) -> None:
+    def _stop(self) -> None:
         self._process.terminate()
         self._process.wait()
-        self._start(*flags)
+
+    def restart(self, *flags: str) -> None:
+        self._stop()
+        self._start(self._port, *self._linking, *flags)
+
+    def restart_alone(self) -> None:
+        """Runs without links until the next restart, on a port where no other daemon finds it."""
+        self._stop()
+        self._start(next(PORTS))
 
     def call(self, method: str, route: str, body: bytes | None = None) -> tuple[int, bytes]:
-        connection = (
-            http.client.HTTPSConnection(*self.address, timeout=120, context=self._tls)
-            if self._tls
-            else http.client.HTTPConnection(*self.address, timeout=120)
-        )
         try:
-            connection.request(method, route, body, self._headers)
-            response = connection.getresponse()
-            return response.status, response.read()
-        finally:
-            connection.close()
+            return self._request(method, route, body)
+        except (ConnectionError, ssl.SSLError):
+            # The daemon closes a connection that has been idle.
+            return self._request(method, route, body)
+
+    def _request(self, method: str, route: str, body: bytes | None) -> tuple[int, bytes]:
+        connection = getattr(self._connections, "kept", None) or self._connect()
+        self._connections.kept = None
+        connection.request(method, route, body, self._headers)
+        response = connection.getresponse()
+        answer = response.read()
+        self._connections.kept = connection
+        return response.status, answer
+
+    def _connect(self) -> http.client.HTTPConnection:
+        if self._tls:
+            return http.client.HTTPSConnection(*self.address, timeout=120, context=self._tls)
+        return http.client.HTTPConnection(*self.address, timeout=120)
 
     def put(self, name: str, document: bytes) -> None:
         status, answer = self.call("PUT", f"/v1/doc/{name}", document)
@@ -105,6 +130,12 @@ class Daemon:
         _, answer = self.call("GET", "/v1/status")
         return json.loads(answer)
 
+    def links(self) -> list[str]:
+        return sorted(link["name"] for link in self._status()["links"])
+
+    def missing_members(self) -> int:
+        return sum(not member["connected"] for member in self._status()["members"])
+
     def reporting_daemons(self) -> int:
         """Asks for the network, as the console does."""
         _, answer = self.call("GET", "/v1/network")
@@ -121,8 +152,3 @@ class Daemon:
     def link_changed_at(self) -> int:
         """When the link to its first peer last came up or ended."""
         return int(self._status()["peers"][0]["since_ms"])
-
-    def cpu_seconds(self) -> float:
-        # This is Linux's clock_getcpuclockid, which Python lacks. /proc counts in steps of 10 ms.
-        clock = (~self._process.pid << 3) | 2
-        return time.clock_gettime(clock)

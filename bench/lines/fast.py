@@ -7,6 +7,7 @@ from functools import partial
 
 from daemon import Daemon
 from network import loopback
+from process import cpu_seconds
 from records import encode
 from waiting import wait_until
 
@@ -33,8 +34,8 @@ def edit(daemon: Daemon, name: str, count: int) -> None:
 
 def live(label: str, sender: Daemon, receiver: Daemon, writers: int, each: int) -> dict[str, float]:
     names = [f"live-{writers}/{number}" for number in range(writers)]
-    sender_before = sender.cpu_seconds()
-    receiver_before = receiver.cpu_seconds()
+    sender_before = cpu_seconds(sender.pid)
+    receiver_before = cpu_seconds(receiver.pid)
     started = time.monotonic()
     with ThreadPoolExecutor(writers) as pool:
         editors = [pool.submit(edit, sender, name, each) for name in names]
@@ -44,8 +45,8 @@ def live(label: str, sender: Daemon, receiver: Daemon, writers: int, each: int) 
     edits = writers * each
     return {
         f"{label}, edits per second": edits / (time.monotonic() - started),
-        f"{label}, sender's CPU per edit, µs": (sender.cpu_seconds() - sender_before) * 1e6 / edits,
-        f"{label}, receiver's CPU per edit, µs": (receiver.cpu_seconds() - receiver_before) * 1e6 / edits,
+        f"{label}, sender's CPU per edit, µs": (cpu_seconds(sender.pid) - sender_before) * 1e6 / edits,
+        f"{label}, receiver's CPU per edit, µs": (cpu_seconds(receiver.pid) - receiver_before) * 1e6 / edits,
     }
 
 
@@ -53,14 +54,14 @@ def pair(program: str) -> dict[str, float]:
     host = loopback()
     sender = Daemon(program, host)
     sender.put_receipts(RECORDS)
-    sender_before = sender.cpu_seconds()
+    sender_before = cpu_seconds(sender.pid)
     started = time.monotonic()
     receiver = Daemon(program, host, "--peer", sender.url)
     wait_until("the backlog", lambda: receiver.documents() >= RECORDS, step=0.01)
-    cpu_seconds = sender.cpu_seconds() - sender_before + receiver.cpu_seconds()
+    seconds = cpu_seconds(sender.pid) - sender_before + cpu_seconds(receiver.pid)
     figures = {
         "first sync, records per second": RECORDS / (time.monotonic() - started),
-        "first sync, CPU per record, µs": cpu_seconds * 1e6 / RECORDS,
+        "first sync, CPU per record, µs": seconds * 1e6 / RECORDS,
     }
     # The acknowledgements of the first sync must not count towards the edits.
     time.sleep(1)

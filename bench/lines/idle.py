@@ -62,7 +62,7 @@ def watch(hub: Daemon, sites: int, seconds: float) -> None:
 def star(settings: Settings, program: str, count: int, *flags: str, is_watched: bool = False) -> float:
     """Measures one of a hub's sites. The others run beside the hub, so their packets do not cross the line."""
     line = wide_line()
-    credentials = Credentials(program, line)
+    credentials = Credentials(program, [line.hub, line.site])
     hub = Daemon(program, line.hub, *credentials.flags, *flags, token=credentials.token)
     hosts = [line.hub] * (count - 1) + [line.site]
     sites = [Daemon(program, host, *credentials.flags, *flags, "--peer", hub.url, token=credentials.token) for host in hosts]
@@ -95,7 +95,7 @@ def in_crowd(settings: Settings, program: str) -> dict[str, float]:
 
 def paired(settings: Settings, program: str) -> dict[str, float]:
     line = wide_line()
-    credentials = Credentials(program, line)
+    credentials = Credentials(program, [line.hub, line.site])
     # Both devices dial, so each may offer only its address on the line.
     hub, device = [
         Daemon(program, host, *credentials.flags, "--pair-listen", f"{address}:7000", token=credentials.token)
@@ -116,7 +116,7 @@ def check_leaf_node(hub: Nats) -> None:
 
 def leaf_node(settings: Settings, program: str) -> dict[str, float]:
     line = wide_line()
-    make_certificate(line)
+    make_certificate([line.hub, line.site])
     address = f"{line.hub.address}:7422"
     password = secrets.token_hex(16)
     listener = f"""

@@ -24,6 +24,7 @@ class Nats:
         self._log = Path(f"{domain}.log")
         with self._log.open("wb") as log:
             self._process = subprocess.Popen([*host.enter, program, "--config", config], stderr=log)
+        self.pid = self._process.pid
         wait_until("NATS to start", self._is_ready, step=0.02)
         self._host = host
         self._domain = domain

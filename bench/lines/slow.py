@@ -52,7 +52,7 @@ def daemon_catch_up(line: Line, receiver: Daemon) -> dict[str, float]:
 
 def connect(program: str, round_trip_ms: int) -> dict[str, float]:
     line = Line(round_trip_ms=round_trip_ms)
-    credentials = Credentials(program, line)
+    credentials = Credentials(program, [line.hub, line.site])
     hub = Daemon(program, line.hub, *credentials.flags, token=credentials.token)
     hub.put("prices", receipt(0))
     site = Daemon(program, line.site, *credentials.flags, "--peer", hub.url, token=credentials.token)

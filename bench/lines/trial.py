@@ -10,14 +10,26 @@ from dataclasses import astuple, dataclass
 from functools import partial
 
 import fast
+import gossip
 import idle
+import member
 import slow
+
+GOSSIP_SITES = [5, 10, 30]
+# These measure CPU, so their trials run one at a time.
+BUSY_SCENARIOS = ("loopback", "gossip", "first-sync")
 
 
 def scenarios(kind: str, settings: idle.Settings) -> dict[str, list[Callable[[str], dict[str, float]]]]:
     """The variants of each scenario, for a kind of program."""
     if kind == "nats":
-        return {"backlog": [slow.nats_backlog], "idle": [partial(idle.leaf_node, settings)]}
+        return {
+            "backlog": [slow.nats_backlog],
+            "gossip": [partial(gossip.nats_small_writes, count=count) for count in GOSSIP_SITES],
+            "first-sync": [gossip.nats_first_sync],
+            "idle": [partial(idle.leaf_node, settings)],
+        }
+    both = [True, False]
     return {
         "connect": [partial(slow.connect, round_trip_ms=ms) for ms in [300, 750, 1500, 3000]],
         "narrow": [partial(slow.narrow, kbit=kbit) for kbit in [32, 16, 8, 4]],
@@ -25,7 +37,15 @@ def scenarios(kind: str, settings: idle.Settings) -> dict[str, list[Callable[[st
         "writes": [slow.writes],
         "small-edit": [slow.small_edit],
         "two-hubs": [slow.two_hubs],
+        "member": [partial(member.backlog, is_mesh=is_mesh, is_upload=is_upload) for is_upload in both for is_mesh in both],
         "loopback": [fast.pair],
+        "gossip": [
+            *(partial(gossip.small_writes, count=count, is_mesh=True) for count in GOSSIP_SITES),
+            partial(gossip.small_writes, count=10, is_mesh=True, are_new=True),
+            partial(gossip.small_writes, count=10, is_mesh=False),
+        ],
+        "first-sync": [gossip.first_sync],
+        "idle-mesh": [partial(member.idle, settings, count=count) for count in [10, 30]],
         "idle": [partial(variant, settings) for variant in [idle.alone, idle.among_sites, idle.watched, idle.paired]],
         "idle-metered": [partial(idle.metered, settings)],
         "idle-crowd": [partial(idle.in_crowd, settings)],

@@ -79,7 +79,7 @@ impl Cursors {
             return;
         }
         for id in links.matching(|link| link.cursor.position().is_some()) {
-            if links.get_mut(&id).is_some_and(|link| !link.advance_cursor(docs, &config.interest)) {
+            if links.get_mut(&id).is_some_and(|link| !link.advance_cursor(docs, config)) {
                 self.schedule_check(now, config);
             }
         }

@@ -84,7 +84,7 @@ impl<D: Document> Docs<D> {
             index: Index::default(),
             scoped: ScopedIndexes::default(),
             sketch: config.fleet.map(Sketch::new),
-            feed: ChangeFeed::default(),
+            feed: ChangeFeed::new(config.cache_bytes),
             disk: None,
             lookups: Lookups::default(),
             max_names: usize::MAX,

@@ -8,6 +8,7 @@ pub(crate) mod acks;
 pub(crate) mod anti_entropy;
 pub(crate) mod authors;
 pub(crate) mod broadcasts;
+pub(crate) mod cadence;
 pub(crate) mod charges;
 mod decisions;
 pub(crate) mod doc_index;
@@ -47,6 +48,7 @@ use crate::link::anti_entropy::sketch_exchange::SketchExchange;
 use crate::link::anti_entropy::survey::Survey;
 use crate::link::authors::LinkAuthors;
 use crate::link::broadcasts::{Broadcast, LinkBroadcasts};
+use crate::link::cadence::Cadence;
 use crate::link::decisions::Decisions;
 use crate::link::gossip::announce::Announcements;
 use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
@@ -63,7 +65,7 @@ use crate::link::send_queue::SendQueue;
 use crate::link::summaries::Summaries;
 use crate::link::transfer::Transfers;
 use crate::link::withholding::LinkWithholding;
-use crate::{Config, DocId, Document, Gate, Interest, Kind, LinkId, MAX_TRANSFER, Millis};
+use crate::{Config, DocId, Document, Gate, Interest, Kind, LinkId, MAX_TRANSFER, Millis, Role};
 
 pub(crate) use handshake::Capabilities;
 pub(crate) use peer_docs::Reported;
@@ -79,6 +81,7 @@ pub(crate) struct Link {
     // The connection and the peer.
     id: u64,
     pub(crate) handshake: Handshake,
+    pub(crate) cadence: Cadence,
     pub(crate) scope: Scope,
     pub(crate) decisions: Decisions,
     gate: Option<Arc<dyn Gate>>,
@@ -171,6 +174,11 @@ impl Link {
     pub(crate) fn doc_index(&mut self, doc: &DocId, kind: Kind) -> Result<u64, Fault> {
         debug_assert!(self.scope.may_read(doc), "the peer must not learn of this document");
         self.wire.doc_index(doc, kind)
+    }
+
+    /// Whether both sides are daemons.
+    pub(crate) fn is_between_daemons(&self, config: &Config) -> bool {
+        config.role == Role::Daemon && self.handshake.is_daemon()
     }
 
     /// Frees a large dictionary after a sync, because most of it will not be needed again soon.

@@ -7,6 +7,9 @@
 //! A member does this for each of its prefixes, among those that carry all of that prefix. No document therefore depends on
 //! a member that does not carry it.
 //!
+//! A member whose line is slow would use that line once for each link. So it leaves the rings, and becomes a *leaf* with one
+//! link, its *uplink*, to a member that is not slow. The others dial a leaf only if they have no other way to its uplink.
+//!
 //! How the offers spread is up to the caller. A daemon has them in its table of members.
 
 mod offer;
@@ -40,6 +43,17 @@ pub enum Origin {
     Incoming,
 }
 
+/// What a member knows about its own line.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Line {
+    /// Its first link has yet to show that. Until then, it dials no other member.
+    Untried,
+    /// Nothing suggests that it is slow.
+    Fast,
+    /// The member keeps to one link.
+    Slow,
+}
+
 /// What the shell must do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action {
@@ -64,6 +78,8 @@ struct Link {
 #[derive(Default)]
 struct Choice {
     keep: SortedSet<String>,
+    /// Those of them that come next on the first ring.
+    successors: SortedSet<String>,
     dial: SortedSet<String>,
     skipped: SortedSet<String>,
 }
@@ -91,6 +107,13 @@ pub struct Mesh {
     last_loss: Millis,
     retry_at: Option<Millis>,
     is_accepted: bool,
+    line: Line,
+    /// The members that are reached without a leaf's help, by their addresses, with the names that they have as seeds.
+    reached: SortedMap<String, String>,
+    /// The results of the last poll.
+    uplink: Option<LinkId>,
+    successors: SortedSet<String>,
+    undialed: Vec<String>,
     jitter: Jitter,
 }
 
@@ -113,6 +136,11 @@ impl Mesh {
             last_loss: 0,
             retry_at: None,
             is_accepted: false,
+            line: Line::Fast,
+            reached: SortedMap::new(),
+            uplink: None,
+            successors: SortedSet::new(),
+            undialed: Vec::new(),
         }
     }
 
@@ -125,12 +153,51 @@ impl Mesh {
             address: self.address.clone(),
             prefixes: self.interest.outermost().into_iter().map(str::to_owned).collect(),
             seeds: seeds.into_iter().collect(),
+            is_slow: self.line == Line::Slow,
+            is_leaf: self.uplink.is_some(),
         }
     }
 
     /// Says whether the others have accepted this member's token. Until then it dials them itself, in order to show it.
     pub fn set_accepted(&mut self, is_accepted: bool) {
         self.is_accepted = is_accepted;
+    }
+
+    /// Says what is known about this member's own line.
+    pub fn set_line(&mut self, line: Line) {
+        self.line = line;
+    }
+
+    /// The addresses that the last poll would have dialed, had the line been tried.
+    pub fn undialed(&self) -> &[String] {
+        &self.undialed
+    }
+
+    /// Names the members to which a path of links leads that passes through no leaf, and the leaves whose uplink is one of them.
+    /// Each address comes with the name that [`set_seeds`](Self::set_seeds) would give it.
+    pub fn set_reached(&mut self, reached: SortedMap<String, String>) {
+        self.reached = reached;
+    }
+
+    /// The one link that this member relies on, if it is a leaf.
+    pub fn uplink(&self) -> Option<LinkId> {
+        self.uplink
+    }
+
+    /// Divides the links to members that are not seeds into those that must be watched for silence, and the rest. A member
+    /// watches its seeds, or else its successors, so the watched links of all members connect the mesh.
+    pub fn watched_links(&self) -> (Vec<LinkId>, Vec<LinkId>) {
+        let has_seed = self.links.values().any(|link| link.origin == Origin::Seed && link.member.is_some());
+        let (mut watched, mut rest) = (Vec::new(), Vec::new());
+        for (id, link) in &self.links {
+            let Some(member) = link.member.as_ref().filter(|_| link.origin != Origin::Seed) else { continue };
+            if !has_seed && self.successors.contains(member) {
+                watched.push(*id);
+            } else {
+                rest.push(*id);
+            }
+        }
+        (watched, rest)
     }
 
     /// Names the configured peers that this member may also reach through others.
@@ -210,14 +277,28 @@ impl Mesh {
     pub fn poll(&mut self, now: Millis) -> Vec<Action> {
         self.absent.retain(|address, _| self.offers.contains_key(address));
         let mut choice = Choice::default();
-        for prefix in self.prefixes() {
-            for ring in 0..RINGS {
-                self.walk(ring, prefix, &mut choice);
+        if self.line == Line::Slow {
+            self.look_for_uplink(&mut choice);
+        }
+        self.uplink = self.dialed_link_among(&choice.keep);
+        // Until a slow member has an uplink, it keeps its place on the rings.
+        if self.uplink.is_none() {
+            for prefix in self.prefixes() {
+                for ring in 0..RINGS {
+                    self.walk(ring, self.linked(), |offer| offer.carries(prefix), &mut choice);
+                }
             }
         }
         let mut actions = self.close_all_but(&choice.keep);
+        self.successors = choice.successors;
         self.skipped = choice.skipped;
         let retry = self.due_retry(now);
+        self.undialed.clear();
+        // Somebody is waiting for a sought document.
+        if self.line == Line::Untried && self.sought.is_empty() {
+            self.undialed.extend(choice.dial);
+            return actions;
+        }
         for address in choice.dial.into_iter().chain(retry) {
             if self.dials.insert(address.clone()) {
                 actions.push(Action::Dial { is_retry: self.absent.contains_key(&address), address });
@@ -229,11 +310,16 @@ impl Mesh {
     /// The seeds that need no link now, because a neighbour of a higher rank has them too. That one is linked to the seed
     /// or relies on a still higher one, so a path remains.
     pub fn spare_seeds(&self) -> Vec<String> {
+        if self.line == Line::Slow {
+            return self.seeds_behind_uplink();
+        }
         // Nobody relies on a member without an offer, so it has the lowest rank.
         let rank = self.offers.get(&self.address).map(|own| own.places);
         let is_spare = |seed: &&String| {
             let seed = hash(seed);
-            let stands_in = |entry: &&Entry| Some(entry.places) > rank && entry.offer.seeds.contains(&seed);
+            let stands_in = |entry: &&Entry| {
+                Some(entry.places) > rank && entry.offer.seeds.contains(&seed) && !entry.offer.is_slow
+            };
             let has_path = |prefix: &str| {
                 let others = self.linked().filter(|entry| !self.has_link(&entry.offer.address, Origin::Seed));
                 others.filter(stands_in).any(|entry| entry.offer.carries(prefix))
@@ -242,6 +328,34 @@ impl Mesh {
             is_crowded && self.prefixes().all(has_path)
         };
         self.seeds.iter().filter(is_spare).cloned().collect()
+    }
+
+    /// The seeds that a leaf reaches through its uplink.
+    fn seeds_behind_uplink(&self) -> Vec<String> {
+        let Some(uplink) = self.uplink.and_then(|id| self.links.get(&id)) else { return Vec::new() };
+        let behind = self.reached.iter().filter(|(address, _)| uplink.member.as_ref() != Some(address));
+        behind.map(|(_, name)| name).filter(|name| self.seeds.contains(name)).cloned().collect()
+    }
+
+    /// Keeps one link to a member that is not slow and carries all that this one needs, or looks for one. A seed comes first.
+    fn look_for_uplink(&self, choice: &mut Choice) {
+        let will_do = |offer: &Offer| !offer.is_slow && self.prefixes().all(|prefix| offer.carries(prefix));
+        let dialed = |origin| {
+            let links = self.links.values().filter(move |link| link.origin == origin);
+            links.filter_map(|link| self.offers.get(link.member.as_ref()?))
+        };
+        match dialed(Origin::Seed).find(|entry| will_do(&entry.offer)) {
+            Some(seed) => _ = choice.keep.insert(seed.offer.address.clone()),
+            // An incoming link does not count, because the other side closes that once this member is a leaf.
+            None => self.walk(0, dialed(Origin::Learned), will_do, choice),
+        }
+    }
+
+    fn dialed_link_among(&self, members: &SortedSet<String>) -> Option<LinkId> {
+        let is_kept = |link: &Link| link.member.as_ref().is_some_and(|member| members.contains(member));
+        let dialed = self.links.iter().filter(|(_, link)| link.origin != Origin::Incoming && is_kept(link));
+        // If a seed has been learned as well, that second link is about to be closed.
+        dialed.min_by_key(|(_, link)| link.origin != Origin::Seed).map(|(id, _)| *id)
     }
 
     /// What this member needs links for. A single name counts as a prefix.
@@ -262,19 +376,38 @@ impl Mesh {
         self.links.values().any(|link| link.origin == origin && link.member.as_deref() == Some(member))
     }
 
-    /// Keeps the nearest link on a ring, and looks for a nearer one.
-    fn walk(&self, ring: usize, prefix: &str, choice: &mut Choice) {
+    /// Keeps the nearest of the `linked` members on a ring that `will_do`, and looks for a nearer one.
+    fn walk<'a>(
+        &self,
+        ring: usize,
+        linked: impl Iterator<Item = &'a Entry>,
+        will_do: impl Fn(&Offer) -> bool,
+        choice: &mut Choice,
+    ) {
         let distance = |entry: &Entry| entry.places[ring].wrapping_sub(self.places[ring]);
-        let carries = |entry: &&Entry| entry.offer.carries(prefix);
-        let nearest = self.linked().filter(carries).min_by_key(|entry| distance(entry));
+        let carries = |entry: &&Entry| will_do(&entry.offer);
+        // A leaf does not continue the ring.
+        let (leaves, others): (Vec<_>, Vec<_>) =
+            linked.filter(carries).partition(|entry| entry.offer.is_leaf);
+        let nearest = others.into_iter().min_by_key(|entry| distance(entry));
         choice.keep.extend(nearest.map(|entry| entry.offer.address.clone()));
+        if ring == 0 {
+            choice.successors.extend(nearest.map(|entry| entry.offer.address.clone()));
+        }
 
         let gap = 1..nearest.map_or(u64::MAX, distance);
         let nearer = self.offers.values().filter(|entry| gap.contains(&distance(entry))).filter(carries);
+        let nearer =
+            nearer.filter(|entry| !entry.offer.is_leaf || !self.reached.contains_key(&entry.offer.address));
         let nearer = SortedMap::from_iter(nearer.map(|entry| (distance(entry), &entry.offer.address)));
         let mut skipped = 0;
         let mut dialed = 0;
         for address in nearer.into_values() {
+            // This leaf is the only way to its side of a partition.
+            if leaves.iter().any(|leaf| leaf.offer.address == *address) {
+                choice.keep.insert(address.clone());
+                continue;
+            }
             if self.absent.contains_key(address) {
                 choice.skipped.insert(address.clone());
                 skipped += 1;
@@ -294,7 +427,7 @@ impl Mesh {
         let mut actions = Vec::new();
         for (link, member) in learned {
             // Of two members that have dialed each other, only one may give way.
-            let gives_way = self.is_accepted && self.address > member;
+            let gives_way = self.is_accepted && self.address > member && self.uplink != Some(link);
             let is_double =
                 self.has_link(&member, Origin::Seed) || gives_way && self.has_link(&member, Origin::Incoming);
             if self.dials.contains(&member) && (is_double || !keep.contains(&member)) {

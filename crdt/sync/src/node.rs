@@ -344,6 +344,7 @@ impl<D: Document> Node<D> {
         let Some(slot) = self.docs.get_mut(doc) else { return };
         slot.mark_durable(version);
         self.progress.handle_durable(doc, slot.durable(), &mut self.links);
+        self.docs.handle_durable(doc);
         self.queries.answer_about(doc, &mut self.links, &self.docs, &self.config);
     }
 
@@ -353,8 +354,8 @@ impl<D: Document> Node<D> {
         self.unfinished.expire(now);
         for id in self.links.due(now) {
             let Node { config, outputs, docs, links, .. } = self;
-            let next_digest = now.saturating_add(self.rng.jitter(config.anti_entropy_interval));
             let Some(link) = links.get_mut(&id) else { continue };
+            let next_digest = link.cadence.next(now, config.anti_entropy_interval, &mut self.rng);
             link.handle_timeout(now, config);
             if !D::IS_CLIENT_ONLY {
                 link.retry_refused(now, docs, self.plumtree.graft_timeout());

@@ -13,6 +13,13 @@ use crate::link::wire::DEFAULT_DOC_INDICES;
 use crate::link::{Link, Links};
 use crate::{Config, DocId, Document, Interest, LinkId, Millis, Output, Role};
 
+/// A daemon may have any number of documents in common with each of its peers. So a link between daemons resets its
+/// dictionary sooner than others, and sooner compacts the states that are cheap to restore.
+const NAMES_FOR_DAEMON: usize = 2048;
+const STATES_FOR_DAEMON: usize = 256;
+/// The next Ack for a compacted document lists all its writers, which is cheap up to this number.
+const FEW_WRITERS: usize = 16;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
     /// The links on which `Output::Synced` is still to be reported for a document.
@@ -38,8 +45,9 @@ impl Progress {
         }
     }
 
-    pub(crate) fn max_docs(&self) -> usize {
-        self.max_docs
+    /// The number of documents at which a link's dictionary is reset.
+    pub(crate) fn max_names(&self, link: &Link, config: &Config) -> usize {
+        if link.is_between_daemons(config) { self.max_docs.min(NAMES_FOR_DAEMON) } else { self.max_docs }
     }
 
     #[cfg(any(test, feature = "testkit"))]
@@ -167,11 +175,14 @@ impl Progress {
     /// Compacts a link's state for an idle document, if the link tracks many. Only daemons do this: a client
     /// must remember what is durable of each document.
     pub(crate) fn compact<D: Document>(&self, link: &mut Link, doc: &DocId, docs: &Docs<D>, config: &Config) {
-        let has_many =
+        let is_daemon = link.handshake.is_daemon();
+        let is_full =
             link.docs.len() > self.max_docs || link.docs.charged_entries() > max_charged_entries(config) / 2;
+        let has_many = is_daemon && link.docs.len() > STATES_FOR_DAEMON;
         if config.role == Role::Daemon
-            && has_many
+            && (is_full || has_many)
             && let Some(slot) = docs.get(doc)
+            && (is_full || is_cheap_to_restore(link, doc, slot.version()))
             && link.docs.is_settled(doc, slot.kind(), slot.version())
             && config.interest.includes(doc)
             && link.scope.wants(doc)
@@ -179,7 +190,28 @@ impl Progress {
             && !self.owed.contains(doc, link.id())
             && !self.unsynced.contains(doc, link.id())
         {
-            link.docs.compact(doc, slot.version());
+            link.docs.compact(doc, slot.version(), is_daemon);
+        }
+    }
+
+    /// Follows up on a daemon's equal digest. Nothing else may tell that it has got the events which were only announced to it.
+    pub(crate) fn compact_equal<D: Document>(
+        &mut self,
+        link: &mut Link,
+        docs: &Docs<D>,
+        config: &Config,
+        outputs: &mut Outputs,
+    ) {
+        if link.docs.len() <= STATES_FOR_DAEMON {
+            return;
+        }
+        let compared = link.docs.keys().filter(|doc| link.was_in_sync(&config.interest, doc));
+        for doc in Vec::from_iter(compared.cloned()) {
+            let Some(slot) = docs.get(&doc) else { continue };
+            link.docs.entry(&doc).record_equal(slot.version());
+            link.announcements.release(&doc);
+            self.mark_version_known(link, &doc, docs, outputs);
+            self.compact(link, &doc, docs, config);
         }
     }
 
@@ -209,4 +241,12 @@ impl Progress {
             self.unsynced.remove(doc, link);
         }
     }
+}
+
+/// A compacted state says only whether all of a version is durable at the peer. The peer acknowledges each event once, so
+/// a writer would wait in vain for an Ack that was forgotten.
+fn is_cheap_to_restore(link: &Link, doc: &DocId, version: &VersionVector) -> bool {
+    let Some(state) = link.docs.get(doc) else { return false };
+    let is_all_or_none = state.durable().is_empty() || state.durable().covers(version);
+    is_all_or_none && version.len() <= FEW_WRITERS
 }

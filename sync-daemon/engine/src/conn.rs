@@ -198,11 +198,12 @@ impl AsyncRead for Pipe {
 impl AsyncWrite for Pipe {
     /// Accepts everything: these are whole frames, which must not be interleaved with others.
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
-        let mut out = self.wire.out();
+        let out = self.wire.out();
         if out.waiting.len() - out.at > MAX_MESSAGE {
             return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
         }
-        out.put(bytes);
+        drop(out);
+        self.wire.send_control(bytes);
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -514,6 +515,8 @@ impl Incoming {
                     return Err(Ok(frame.map_or_else(String::new, |frame| frame.reason.to_string())));
                 }
                 Message::Pong(payload) => self.wire.handle_pong(&payload),
+                // A daemon that watches a link expects to be watched in turn.
+                Message::Ping(payload) if payload.is_empty() => self.wire.expect_life(),
                 Message::Ping(_) | Message::Frame(_) => {}
             }
         }

@@ -6,9 +6,11 @@ pub(crate) mod compression;
 mod link;
 mod liveness;
 pub(crate) mod meter;
+mod piggyback;
 mod refusal;
 pub mod sockets;
 pub mod throttle;
+pub(crate) mod watch;
 mod window;
 
 use std::future::poll_fn;
@@ -32,12 +34,14 @@ use crate::net::admission::{Admission, TimedTicket};
 use crate::net::greeting::Terms;
 use crate::quota::{Allowance, Quotas};
 use compression::Deflater;
-pub(crate) use link::{LAST_PART, MORE_PARTS};
+pub(crate) use link::{Haste, LAST_PART, MORE_PARTS};
 pub(crate) use liveness::Liveness;
 use liveness::Probe;
 use meter::Meter;
+use piggyback::Piggyback;
 pub use refusal::{Code, Refusal};
 use throttle::Throttle;
+use watch::Watch;
 
 /// How often a connection's time limits are checked.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -58,6 +62,7 @@ const PACKET_BYTES: usize = 1_200;
 pub(crate) const BINARY: u8 = 0x82;
 pub(crate) const CLOSE: u8 = 0x88;
 const PING: u8 = 0x89;
+const PONG: u8 = 0x8a;
 
 /// The sink for outgoing bytes.
 pub type Writer = Box<dyn AsyncWrite + Send + Unpin>;
@@ -83,6 +88,7 @@ pub(crate) struct Out {
     failed: Option<std::io::ErrorKind>,
     /// Until when the waiting bytes are kept back, so that further ones can share their packet.
     gathers_until: Option<Instant>,
+    piggyback: Piggyback,
     /// The task that writes the backlog.
     flusher: Option<Waker>,
 }
@@ -94,6 +100,12 @@ impl Out {
             return;
         }
         self.gathers_until = None;
+        // No frame may follow a close frame.
+        let joined = if frames.first() == Some(&CLOSE) { None } else { self.piggyback.take_after(frames) };
+        let frames = joined.as_deref().unwrap_or(frames);
+        if frames.is_empty() {
+            return;
+        }
         let mut rest = frames;
         if self.waiting.is_empty() && !self.holds {
             // This attempt wakes nobody: the flusher waits for the socket, and looks again.
@@ -118,9 +130,28 @@ impl Out {
             (self.stuck, self.taken) = (Some(Instant::now()), 0);
         }
         self.waiting.extend_from_slice(rest);
+        self.wake_flusher();
+    }
+
+    fn wake_flusher(&mut self) {
         if let Some(flusher) = self.flusher.take() {
             flusher.wake();
         }
+    }
+
+    /// Changes the frames that wait for a packet, and has the flusher look at their deadline if that has moved.
+    fn piggyback(&mut self, change: impl FnOnce(&mut Piggyback)) {
+        let before = self.piggyback.deadline();
+        change(&mut self.piggyback);
+        if self.piggyback.deadline() != before {
+            self.wake_flusher();
+        }
+    }
+
+    /// When bytes that are kept back must leave.
+    fn deadline(&self) -> Option<Instant> {
+        let piggyback = self.piggyback.deadline().filter(|_| !self.ends && self.failed.is_none());
+        self.gathers_until.into_iter().chain(piggyback).min()
     }
 
     /// Like [`put`](Self::put), but what does not fill a packet waits this long for more.
@@ -131,9 +162,7 @@ impl Out {
         }
         self.gathers_until.get_or_insert_with(|| Instant::now() + time);
         self.waiting.extend_from_slice(frames);
-        if let Some(flusher) = self.flusher.take() {
-            flusher.wake();
-        }
+        self.wake_flusher();
     }
 
     /// Makes the sink send what it holds.
@@ -196,6 +225,7 @@ pub struct Wire {
     /// How many bytes were read, and whether the peer is still there.
     pub(crate) read: AtomicU64,
     probe: Mutex<Probe>,
+    watch: Mutex<Watch>,
     /// The admission slot of a gateway client.
     ticket: Mutex<Option<TimedTicket>>,
     allowance: OnceLock<Arc<Allowance>>,
@@ -248,6 +278,7 @@ impl Wire {
             ends: false,
             failed: None,
             gathers_until: None,
+            piggyback: Piggyback::default(),
             flusher: None,
         };
         let meter = Meter::default();
@@ -265,6 +296,7 @@ impl Wire {
             cut: AtomicBool::new(false),
             read: AtomicU64::new(0),
             probe: Mutex::default(),
+            watch: Mutex::default(),
             ticket: Mutex::default(),
             allowance: OnceLock::new(),
             meter,
@@ -459,9 +491,7 @@ impl Wire {
         }
         out.put(&frame);
         out.ends = true;
-        if let Some(flusher) = out.flusher.take() {
-            flusher.wake();
-        }
+        out.wake_flusher();
     }
 
     /// Like [`close`](Self::close), but the connection keeps reading until the peer has answered.
@@ -501,18 +531,25 @@ impl Wire {
     pub(crate) fn ping(&self) {
         if self.throttle.awaits_answer() {
             // The peer may answer only its latest ping, and the window must not miss that answer.
-            return self.probe(self.meter.next_probe());
+            self.ping_with_number();
+        } else {
+            self.out().put(&self.ping_frame(&[]));
         }
-        let mut frame = Vec::new();
-        self.frame(PING, &[], &mut frame);
-        self.out().put(&frame);
     }
 
-    /// Sends a ping with this number. The [`Meter`] learns of its answer.
-    pub(crate) fn probe(&self, number: u64) {
+    /// Sends a ping, and returns the number by which the [`Meter`] knows its answer.
+    pub(crate) fn ping_with_number(&self) -> u64 {
+        let number = self.meter.next_probe();
+        self.out().put(&self.ping_frame(&[&number.to_be_bytes()]));
+        number
+    }
+
+    /// Makes a ping that is about to be sent.
+    fn ping_frame(&self, payload: &[&[u8]]) -> Vec<u8> {
+        self.record_ping();
         let mut frame = Vec::new();
-        self.frame(PING, &[&number.to_be_bytes()], &mut frame);
-        self.out().put(&frame);
+        self.frame(PING, payload, &mut frame);
+        frame
     }
 
     /// Appends a whole WebSocket frame with these parts as its payload (RFC 6455, section 5.2).
@@ -551,13 +588,18 @@ impl Wire {
         let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         poll_fn(|cx| {
             let mut out = self.out();
-            if let Some(until) = out.gathers_until {
-                timer.as_mut().reset(until);
-                if timer.as_mut().poll(cx).is_pending() {
+            if let Some(deadline) = out.deadline() {
+                if timer.deadline() != deadline {
+                    timer.as_mut().reset(deadline);
+                }
+                if timer.as_mut().poll(cx).is_ready() {
+                    // This ends the gathering, and takes along the frames that have waited for a packet.
+                    out.gathers_until = None;
+                    out.put(&[]);
+                } else if out.gathers_until.is_some() {
                     out.flusher = Some(cx.waker().clone());
                     return Poll::Pending;
                 }
-                out.gathers_until = None;
             }
             // The reading side may have written the backlog when it answered a ping. The lanes are notified all the same.
             let nothing =

@@ -290,7 +290,7 @@ impl Store {
         let reclaimer = |checkpointer: &Checkpointer| {
             Some(Reclaimer::new(Box::new(files.clone()), options.pages, checkpointer))
         };
-        Self::start(db, halves, state, path, reclaimer).inspect(|_| files::started(&files))
+        Self::start(db, halves, state, path, options.pages, reclaimer).inspect(|_| files::started(&files))
     }
 
     /// Opens a store on any backend, to inject faults at every write.
@@ -302,7 +302,7 @@ impl Store {
         if is_new {
             tables::prepare(&db).unwrap();
         }
-        Self::start(db, halves, state, path, |_| None)
+        Self::start(db, halves, state, path, usize::MAX, |_| None)
     }
 
     fn start(
@@ -310,17 +310,19 @@ impl Store {
         halves: Halves,
         state: Arc<StoreState>,
         path: PathBuf,
+        page_cache_bytes: usize,
         reclaimer: impl FnOnce(&Checkpointer) -> Option<Reclaimer>,
     ) -> Result<Opened, StartError> {
         let failed = |error: Error| StartError::Store { path: path.clone(), reason: error.to_string() };
-        let (writer, mut checkpointer) =
-            Writer::open(db, halves, LOG_BYTES, Arc::clone(&state)).map_err(|error| {
+        let (mut writer, mut checkpointer) = Writer::open(db, halves, LOG_BYTES, Arc::clone(&state))
+            .map_err(|error| {
                 // Nothing is wrong with the tables if only the room is missing.
                 if !state.health().is_full() {
                     state.fail_in_tables(&error);
                 }
                 failed(state.health().failure().map_or(error, Error::from))
             })?;
+        writer.limit_checkpoints(page_cache_bytes);
         checkpointer.reclaimer = reclaimer(&checkpointer);
         let (id, db) = (checkpointer.id, Arc::clone(&checkpointer.shared));
         let reader = Reader::new(Arc::clone(&db), Arc::clone(&state));

@@ -37,6 +37,8 @@ pub(super) struct DocCache {
     eviction_queue: VecDeque<DocId>,
     /// The resident documents that are evicted before those, oldest first.
     early: VecDeque<DocId>,
+    /// The documents of a first sync, which join those once they are durable.
+    arriving: SortedSet<DocId>,
     /// The approximate size of all of them, in bytes.
     memory: usize,
     pinned: Option<Pinned>,
@@ -46,7 +48,7 @@ pub(super) struct DocCache {
 
 impl DocCache {
     pub(super) fn len(&self) -> usize {
-        self.eviction_queue.len() + self.early.len()
+        self.eviction_queue.len() + self.early.len() + self.arriving.len()
     }
 
     /// Records that the size of one document has changed.
@@ -175,10 +177,25 @@ impl<D: Document> Docs<D> {
         }
     }
 
+    /// Does the same once the document is durable. Until then it could not be evicted, and would lose its place in that queue.
+    pub(crate) fn evict_when_durable(&mut self, id: &DocId) {
+        if self.cache.eviction_queue.back() == Some(id) {
+            self.cache.arriving.extend(self.cache.eviction_queue.pop_back());
+        }
+    }
+
+    /// Records that the store has taken events of a document.
+    pub(crate) fn handle_durable(&mut self, id: &DocId) {
+        if self.cache.arriving.remove(id) {
+            self.cache.early.push_back(id.clone());
+        }
+    }
+
     /// Takes the documents that were removed out of the eviction queues. This scans the queues.
     pub(crate) fn purge_queues(&mut self) {
         self.cache.eviction_queue.retain(|doc| self.here.contains_key(doc));
         self.cache.early.retain(|doc| self.here.contains_key(doc));
+        self.cache.arriving.retain(|doc| self.here.contains_key(doc));
     }
 
     /// At once if an index is incomplete, and otherwise when the pinned document may be evicted.

@@ -7,18 +7,27 @@ use crate::DocId;
 
 /// The maximum number of documents in the feed.
 const MAX_FEED: usize = 65_536;
+/// The feed has one document for each so many bytes of `Config::cache_bytes`, which is about a tenth of those.
+const MEMORY_FOR_CHANGE: usize = 2048;
+const MIN_FEED: usize = 1024;
 
 /// The documents that have changed since this node started, each at the position of its last change.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct ChangeFeed {
     last: u64,
     order: SortedMap<u64, DocId>,
     positions: SortedMap<DocId, u64>,
     /// Changes up to this position may have been dropped.
     floor: u64,
+    capacity: usize,
 }
 
 impl ChangeFeed {
+    pub(super) fn new(cache_bytes: usize) -> Self {
+        let capacity = (cache_bytes / MEMORY_FOR_CHANGE).clamp(MIN_FEED, MAX_FEED);
+        ChangeFeed { last: 0, order: SortedMap::new(), positions: SortedMap::new(), floor: 0, capacity }
+    }
+
     /// The position of the last change.
     pub(crate) fn last(&self) -> u64 {
         self.last
@@ -31,7 +40,7 @@ impl ChangeFeed {
             self.order.remove(&position);
         }
         self.order.insert(self.last, doc.clone());
-        if self.order.len() > MAX_FEED
+        if self.order.len() > self.capacity
             && let Some((position, doc)) = self.order.pop_first()
         {
             self.positions.remove(&doc);
@@ -53,7 +62,7 @@ mod tests {
 
     #[test]
     fn the_feed_orders_documents_by_their_last_change() {
-        let mut feed = ChangeFeed::default();
+        let mut feed = ChangeFeed::new(usize::MAX);
         let docs: Vec<DocId> = ["a", "b", "c"].map(|name| name.parse().unwrap()).to_vec();
         for i in [0, 1, 2, 0] {
             feed.push(&docs[i]);

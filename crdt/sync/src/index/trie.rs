@@ -183,6 +183,7 @@ impl Trie {
             Trie::Leaf(items) => match items.binary_search(item) {
                 Ok(at) => {
                     items.remove(at);
+                    items.shrink_to_fit();
                     true
                 }
                 Err(_) => false,
@@ -193,9 +194,19 @@ impl Trie {
                 if was {
                     total.take(item);
                 }
+                // A first sync passes through the trie range by range, and would leave the branches for all documents behind.
+                if total.count <= LEAF / 2 {
+                    self.collapse();
+                }
                 was
             }
         }
+    }
+
+    fn collapse(&mut self) {
+        let mut items = Vec::new();
+        self.each(&mut |item| items.push(*item));
+        *self = Trie::Leaf(items);
     }
 
     /// Whether it has a document with this key.

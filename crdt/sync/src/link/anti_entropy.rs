@@ -24,7 +24,7 @@ use crate::io::Outputs;
 use crate::link::anti_entropy::sketch_exchange::Decoded;
 use crate::link::{Capabilities, Fault, Link};
 use crate::sketch::{CELLS, Cell, Sketch, cells_for};
-use crate::{Config, DocId, Document, Interest, Millis, Output, Role};
+use crate::{Config, DocId, Document, Millis, Output, Role};
 
 impl Link {
     /// Sends our digest, with our `cursor` in the peer's change feed.
@@ -44,8 +44,10 @@ impl Link {
 
     /// Sends the digest of a periodic round. Two idle daemons leave out up to `idle_rounds` of those in a row.
     pub(crate) fn begin_round<D: Document>(&mut self, idle_rounds: u32, docs: &mut Docs<D>, config: &Config) {
-        let between_daemons = config.role == Role::Daemon && self.handshake.is_daemon();
-        if idle_rounds > 0 && between_daemons && !docs.is_indexing(self.scope.compared(config)) {
+        if idle_rounds > 0
+            && self.is_between_daemons(config)
+            && !docs.is_indexing(self.scope.compared(config))
+        {
             let hash = self.digest(docs, config);
             if self.digests.skip_round(hash, idle_rounds) {
                 return;
@@ -96,7 +98,7 @@ impl Link {
             }
             if is_full_sync {
                 self.sketch.mark_resolved();
-                self.cursor.advance(docs.feed().last());
+                self.cursor.advance(docs.feed().last(), between_daemons);
             }
             return needs_follow_up;
         }
@@ -345,14 +347,14 @@ impl Link {
     ///
     /// Announced changes count as delivered: the peer requests those that it lacks, and ignores Cursor frames
     /// while a request is open.
-    pub(crate) fn advance_cursor<D: Document>(&mut self, docs: &Docs<D>, ours: &Interest) -> bool {
+    pub(crate) fn advance_cursor<D: Document>(&mut self, docs: &Docs<D>, config: &Config) -> bool {
         let Some(mut position) = self.cursor.position() else { return true };
         let Some(changes) = docs.feed().since(position) else { return true };
         let is_delivered = |doc: &DocId| {
             let version = docs.get(doc).map(|slot| slot.version());
             let is_aware = match self.docs.get(doc) {
                 Some(state) => version.is_some_and(|version| state.is_aware_of(version)),
-                None => self.was_in_sync(ours, doc),
+                None => self.was_in_sync(&config.interest, doc),
             };
             is_aware && !self.transfers.is_sending_doc(doc)
         };
@@ -364,7 +366,7 @@ impl Link {
             }
             position = next;
         }
-        self.cursor.advance(position);
+        self.cursor.advance(position, self.is_between_daemons(config));
         is_at_end
     }
 

@@ -17,6 +17,7 @@ use crate::docs::Docs;
 use crate::frame::version::Subject;
 use crate::frame::{AGE_STEP, Frame};
 use crate::io::Outputs;
+use crate::jitter::Jitter;
 use crate::link::charges::max_charged_entries;
 use crate::link::gossip::requests::Want;
 use crate::link::{Capabilities, Fault, Link, Reported};
@@ -73,23 +74,55 @@ impl Link {
         self.docs.charged_entries() <= max_charged_entries(config) / 4 * 3 || self.docs.contains(doc)
     }
 
-    /// Records entries of the peer's version, and schedules our own Have.
+    /// Records entries of the peer's version. Returns whether the peer needs our own Have in reply.
     pub(crate) fn record_entries<D: Document>(
         &mut self,
         have: Reported<'_>,
         kind: Kind,
         docs: &Docs<D>,
         ours: &Interest,
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         let Reported { doc, version: theirs, max_charge } = have;
         self.infer_version(ours, doc, docs.version(doc), &[]);
-        if self.docs.charge_up_to(doc, max_charge, |state| state.record_have(kind, theirs)) {
-            self.announcements.push(doc);
-        }
+        let needs_reply = self.docs.charge_up_to(doc, max_charge, |state| state.record_have(kind, theirs));
         if self.docs.entry(doc).reported().len() > MAX_VERSION_ENTRIES {
             return Err("the peer announced more writers than a document may have".into());
         }
+        Ok(needs_reply)
+    }
+
+    /// Records a part of the peer's version that is not the last, and schedules our own Have.
+    pub(crate) fn record_page<D: Document>(
+        &mut self,
+        page: Reported<'_>,
+        kind: Kind,
+        docs: &Docs<D>,
+        ours: &Interest,
+    ) -> Result<(), Fault> {
+        if self.record_entries(page, kind, docs, ours)? {
+            self.announcements.push(page.doc);
+        }
         Ok(())
+    }
+
+    /// Schedules our Have in reply to the peer's.
+    pub(crate) fn reply_to_have(
+        &mut self,
+        now: Millis,
+        have: Reported<'_>,
+        config: &Config,
+        rng: &mut Jitter,
+    ) {
+        // A peer that is in sync and only announces these authors does not wait for the reply, because it would push nothing.
+        let is_lazy = !have.version.is_empty()
+            && have.version.iter().all(|(author, _)| self.tree.is_pruned_by_us(author))
+            && self.docs.is_in_sync(&config.interest, self.scope.interest());
+        if is_lazy && self.is_between_daemons(config) {
+            let at = self.cadence.next(now, config.have_interval, rng);
+            self.announcements.push_delayed(at, have.doc);
+        } else {
+            self.announcements.push(have.doc);
+        }
     }
 
     /// Schedules what follows from the peer's version: a delta for what it lacks, and after `delay` a request for

@@ -115,10 +115,11 @@ impl PeerDocState {
         PeerDocState { known, reported, announced: Some(version), ..Self::without_events() }
     }
 
-    /// The state of a document that was compacted at this version.
-    pub(super) fn restored(version: VersionVector, is_durable: bool) -> Self {
+    /// The state of a document that was compacted at this version. Two daemons that both compact it would reply to each
+    /// other's Have for ever, so a daemon counts as told.
+    pub(super) fn restored(version: VersionVector, is_durable: bool, is_daemon: bool) -> Self {
         let durable = if is_durable { version.clone() } else { VersionVector::new() };
-        PeerDocState { durable, synced: true, ..Self::in_sync(version) }
+        PeerDocState { durable, synced: true, have_sent: is_daemon, ..Self::in_sync(version) }
     }
 
     pub(crate) fn kind(&self) -> Option<Kind> {

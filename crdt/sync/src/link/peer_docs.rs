@@ -12,6 +12,10 @@ use crate::link::refusal::Refusal;
 use crate::link::scope::Scope;
 use crate::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
 
+/// How many compacted documents are remembered that a daemon has not acknowledged, as is true of all that it has sent.
+/// Forgetting one costs at most another exchange of its versions.
+const MAX_UNDURABLE: usize = 4096;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocs {
     /// Boxed, because an insertion moves the entries after it.
@@ -19,6 +23,10 @@ pub(crate) struct PeerDocs {
     /// The keys of idle documents that have the same version on both sides, and whether that version is
     /// durable at the peer.
     compacted: SortedMap<[u64; 2], bool>,
+    /// How often a document that is not durable at the peer was compacted, since those were last forgotten.
+    undurable: usize,
+    /// Whether the compacted documents are those of a daemon.
+    is_of_daemon: bool,
     /// The last frame that has carried any of the compacted documents.
     last_compacted_frame: u64,
     /// The sum of [`PeerDocState::charged_entries`].
@@ -226,7 +234,7 @@ impl PeerDocs {
         }
         let state = match compacted {
             Some(is_durable) => {
-                let mut state = PeerDocState::restored(before, is_durable);
+                let mut state = PeerDocState::restored(before, is_durable, self.is_of_daemon);
                 state.record_frame(self.last_compacted_frame);
                 state
             }
@@ -244,13 +252,21 @@ impl PeerDocs {
     }
 
     /// Shrinks the entry of a [settled](Self::is_settled) document to its key and one bit.
-    pub(crate) fn compact(&mut self, doc: &DocId, version: &VersionVector) {
-        if let Some(state) = self.states.remove(doc) {
-            self.compacted.insert(doc.key, state.durable().covers(version));
-            self.last_compacted_frame = self.last_compacted_frame.max(state.last_frame());
-            self.charged_entries -= state.charged_entries();
-            self.reservation = self.reservation.replace(state.reservation(), Reservation::default());
+    pub(crate) fn compact(&mut self, doc: &DocId, version: &VersionVector, is_of_daemon: bool) {
+        let Some(state) = self.states.remove(doc) else { return };
+        self.last_compacted_frame = self.last_compacted_frame.max(state.last_frame());
+        self.charged_entries -= state.charged_entries();
+        self.reservation = self.reservation.replace(state.reservation(), Reservation::default());
+
+        self.is_of_daemon = is_of_daemon;
+        let is_durable = state.durable().covers(version);
+        self.undurable += usize::from(is_of_daemon && !is_durable);
+        // The durable documents stay, and this scans them too, so it gets rarer as they become more.
+        if self.undurable > MAX_UNDURABLE.max(self.compacted.len() / 2) {
+            self.compacted.retain(|_, is_durable| *is_durable);
+            self.undurable = 0;
         }
+        self.compacted.insert(doc.key, is_durable);
     }
 
     /// Whether a document is compacted and durable at the peer.

@@ -16,6 +16,10 @@ pub struct Offer {
     pub prefixes: Vec<String>,
     /// The hashes of its seeds' addresses.
     pub seeds: Vec<u64>,
+    /// Whether its line is slow, so that no other member should rely on it.
+    pub is_slow: bool,
+    /// Whether it keeps to its uplink for that reason, and so is no part of the rings.
+    pub is_leaf: bool,
 }
 
 impl Offer {

@@ -227,9 +227,17 @@ impl<D: Document> Node<D> {
             }
             Err(_) => return Ok(()),
         };
+        // Nobody here has asked for the documents of a first sync, so they need not fill the cache.
+        let is_import = version.is_empty()
+            && self.config.cache_bytes < usize::MAX
+            && link.is_between_daemons(&self.config)
+            && !link.docs.is_in_sync(&self.config.interest, link.scope.interest());
         let mut result = Ok(());
         if self.progress.record_delta(now, link, doc, version, &delta, &self.config) {
             result = self.apply_or_buffer(now, id, doc, delta).map(|()| self.request_and_ack(now, id, doc));
+        }
+        if is_import && !self.docs.version(doc).is_empty() {
+            self.docs.evict_when_durable(doc);
         }
         // If the delta was not applied, the document is dropped, and a later request for it has to name its kind.
         if let Some(state) = self.links.get_mut(&id).and_then(|link| link.docs.get_mut(doc)) {

@@ -7,6 +7,7 @@ use crate::ack_query::Question;
 use crate::frame::version::{Body, Subject, Summary, VersionFrame};
 use crate::frame::{AGE_STEP, BATCH_BYTES, Entry, Frame, Hello};
 use crate::link::broadcasts::Broadcast;
+use crate::link::cadence::Cadence;
 use crate::link::scope::Forbidden;
 use crate::link::{Fault, Reported};
 use crate::node::Node;
@@ -181,7 +182,10 @@ impl<D: Document> Node<D> {
         }
         let (peer, capabilities, theirs) = link.admit_hello(hello, self.config.id)?;
         link.queue.set_priority(self.priority.clone());
-        link.digests.start_round(now.saturating_add(self.rng.jitter(self.config.anti_entropy_interval)));
+        if self.config.role == Role::Daemon && peer.role == Role::Daemon {
+            link.cadence = Cadence::between_daemons(self.config.id, peer.id);
+        }
+        link.digests.start_round(link.cadence.next(now, self.config.anti_entropy_interval, &mut self.rng));
         self.presences.renew_all(now, &mut self.links, &self.config);
         self.docs.index_prefixes_for(&theirs);
         self.links.set_interest(id, theirs);
@@ -296,7 +300,9 @@ impl<D: Document> Node<D> {
     fn record_have(&mut self, now: Millis, id: LinkId, have: Reported<'_>, kind: Kind) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let ours = &self.config.interest;
-        link.record_entries(have, kind, &self.docs, ours)?;
+        if link.record_entries(have, kind, &self.docs, ours)? {
+            link.reply_to_have(now, have, &self.config, &mut self.rng);
+        }
         let is_first = !link.docs.entry(have.doc).has_version();
         link.follow_up_have(now, have.doc, self.docs.version(have.doc), ours, self.plumtree.graft_timeout());
         self.progress.mark_version_known(link, have.doc, &self.docs, &mut self.outputs);
@@ -358,7 +364,7 @@ impl<D: Document> Node<D> {
                     Subject::Have if is_last => self.finish_have(now, id, page, kind),
                     Subject::Have => {
                         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-                        link.record_entries(page, kind, &self.docs, &self.config.interest)
+                        link.record_page(page, kind, &self.docs, &self.config.interest)
                     }
                 }
             }
@@ -394,7 +400,7 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         match (is_accepted, is_last) {
             (true, true) => self.finish_have(now, id, theirs, kind)?,
-            (true, false) => link.record_entries(theirs, kind, &self.docs, &self.config.interest)?,
+            (true, false) => link.record_page(theirs, kind, &self.docs, &self.config.interest)?,
             (false, true) => drop(link.summaries.finish(doc)),
             (false, false) => {}
         }
@@ -457,6 +463,9 @@ impl<D: Document> Node<D> {
             Frame::Digest(digest) => {
                 if link.handle_digest(now, &digest, docs, config, outputs) {
                     progress.acknowledge_equal(now, link, digest.hash, docs, config, outputs);
+                }
+                if link.is_between_daemons(config) && link.digests.are_equal() {
+                    progress.compact_equal(link, docs, config, outputs);
                 }
                 progress.announce_unconfirmed(link, docs, config, outputs);
             }

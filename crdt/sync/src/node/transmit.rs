@@ -77,7 +77,7 @@ impl<D: Document> Node<D> {
                 break;
             }
             // The dictionary is reset between senders, because a frame must not mix old and new indices.
-            if link.wire.is_dictionary_full(self.progress.max_docs())
+            if link.wire.is_dictionary_full(self.progress.max_names(link, &self.config))
                 && link.handshake.supports(Capabilities::DICTIONARY_RESET)
                 && link.has_work()
             {
@@ -89,6 +89,8 @@ impl<D: Document> Node<D> {
                 && let Some(task) = link.next_task()
             {
                 self.run(now, id, task)?;
+            } else if !message.is_empty() && link.cursor.is_waiting() && link.queue.sends_bulk() {
+                self.run(now, id, Task::Cursor)?;
             } else {
                 break;
             }
@@ -172,7 +174,7 @@ impl<D: Document> Node<D> {
             self.outputs.extend(link.scope.hide(id, doc));
             return Ok(());
         }
-        let announce_at = now.saturating_add(self.rng.jitter(self.config.have_interval));
+        let announce_at = link.cadence.next(now, self.config.have_interval, &mut self.rng);
         let was_sending = link.transfers.is_sending();
         let staged = link.stage_delta(doc, announce_at, self.config.role, &mut self.docs, &mut self.outputs);
         let Some(result) = staged else { return Ok(()) };

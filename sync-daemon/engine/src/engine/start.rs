@@ -18,6 +18,7 @@ use sync_daemon_store::internal::storage::policy::Policy;
 use sync_daemon_store::internal::supervisor::Supervisor;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::{Engine, copies, restore};
 use crate::access::identity::Verifier;
@@ -237,6 +238,7 @@ impl Launch {
                 settings.role,
             );
             let dropped = Arc::new(dropped);
+            let started = Instant::now();
             let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 node.skip_idle_digests(IDLE_ROUNDS);
@@ -247,6 +249,7 @@ impl Launch {
                 }
                 Driver::new(Setup {
                     lane: number,
+                    started,
                     node,
                     outbox,
                     commands,

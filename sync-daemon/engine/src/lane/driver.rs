@@ -44,7 +44,7 @@ use crate::event::Events;
 use crate::metrics::Metrics;
 use crate::quota::Quotas;
 use crate::status::DocumentCount;
-use crate::wire::Wire;
+use crate::wire::{Haste, Wire};
 use connections::Connections;
 use departures::Departures;
 use gathering::Gathering;
@@ -173,7 +173,7 @@ pub enum Command {
     Stop,
 }
 
-/// The time since a lane has started.
+/// The time since the peer has started. All lanes agree on it, so that their timers can fire together.
 #[derive(Clone, Copy, Debug)]
 struct Clock(Instant);
 
@@ -187,6 +187,7 @@ impl Clock {
 pub(crate) struct Setup<'a> {
     /// The number of its lane.
     pub(crate) lane: usize,
+    pub(crate) started: Instant,
     pub(crate) node: Node,
     pub(crate) outbox: Outbox,
     /// The driver's own queue, to which its tasks send their results.
@@ -265,7 +266,7 @@ impl Driver {
         if setup.is_read_only {
             node.refuse_client_writes();
         }
-        let clock = Clock(Instant::now());
+        let clock = Clock(setup.started);
         Driver {
             waiting_for_load: SortedMap::new(),
             waiters: Waiters::default(),
@@ -316,6 +317,7 @@ impl Driver {
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         loop {
             let sleep = self.deadline().map(|at| at.saturating_sub(self.now()).min(3_600_000));
+            let mut haste = Haste::Prompt;
             let more = self.connections.has_ready();
             let command = tokio::select! {
                 biased;
@@ -325,7 +327,10 @@ impl Driver {
                 },
                 () = tokio::task::yield_now(), if more => None,
                 () = self.store.reported(self.lane) => None,
-                () = tokio::time::sleep(Duration::from_millis(sleep.unwrap_or_default())), if sleep.is_some() => None,
+                () = tokio::time::sleep(Duration::from_millis(sleep.unwrap_or_default())), if sleep.is_some() => {
+                    haste = Haste::Routine;
+                    None
+                }
             };
             self.node.set_clock(self.now(), platform::wall_clock_ms());
             let began = Instant::now();
@@ -351,7 +356,7 @@ impl Driver {
             ids.advance(now, &mut cx);
             self.finish_departures(now);
             self.connections.open_all_if_needed(now, &mut self.node);
-            self.flush().await;
+            self.flush(haste).await;
             if began.elapsed() >= BURST_TIME {
                 tokio::task::yield_now().await;
             }
@@ -402,7 +407,7 @@ impl Driver {
 
     /// Carries out the node's outputs, transmits on writable links, passes new deltas to the store, and wakes
     /// waiters.
-    async fn flush(&mut self) {
+    async fn flush(&mut self, haste: Haste) {
         self.handle_outputs();
         // Our tombstone covers the dropped edits. If a peer sent it back after a crash, nothing would look unseen.
         if let LaneStore::Embedded { has_unsaved_copy, .. } = &mut self.store
@@ -411,7 +416,7 @@ impl Driver {
             self.dropped_copies.flush().await;
         }
         // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
-        tokio::task::unconstrained(async { self.transmit() }).await;
+        tokio::task::unconstrained(async { self.transmit(haste) }).await;
         self.handle_outputs();
         self.lag.send_probes(&self.node);
         self.end_due_gatherings(self.now());
@@ -446,7 +451,7 @@ impl Driver {
 
     async fn stop(mut self) {
         self.end_due_gatherings(Millis::MAX);
-        self.flush().await;
+        self.flush(Haste::Prompt).await;
         self.finish_storing().await;
         self.outbox.flush(self.store.embedded()).await;
         if !self.has_store() && self.node.config().role == Role::Client && self.progress().undurable > 0 {

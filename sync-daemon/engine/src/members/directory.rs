@@ -76,6 +76,8 @@ pub(crate) struct Directory {
     siblings: Vec<String>,
     /// The replica ids of the neighbours that have left on purpose since the last refresh.
     parted: Vec<String>,
+    /// The same for the neighbours whose links have broken.
+    lost: Vec<String>,
     failures: Vec<Failure>,
     /// The replica ids to which a path of links leads, including this daemon's own.
     reached: SortedSet<String>,
@@ -95,6 +97,7 @@ impl Directory {
             contacts: SortedMap::new(),
             siblings: Vec::new(),
             parted: Vec::new(),
+            lost: Vec::new(),
             failures: Vec::new(),
             reached: SortedSet::new(),
             sightings: Sightings::default(),
@@ -152,7 +155,9 @@ impl Directory {
         let Some(contact) = self.contacts.remove(&link) else { return };
         if has_parted {
             self.parted.push(contact.daemon.replica);
-        } else if contact.author == Author::Nobody && !self.is_mesh {
+        } else if self.is_mesh {
+            self.lost.push(contact.daemon.replica);
+        } else if contact.author == Author::Nobody {
             // A configured peer that stops closes its other link a moment later, and must not become a member meanwhile.
             self.contacts.retain(|_, other| other.daemon.replica != contact.daemon.replica);
         }
@@ -205,7 +210,7 @@ impl Directory {
     /// Brings the table up to date with what this daemon knows, and finds out which members are connected.
     pub(super) fn refresh(&mut self, now: u64) {
         let linked = self.linked();
-        self.reached = self.reach(&linked);
+        self.reached = self.reach(&linked, &SortedSet::new());
         self.write_what_is_known(now, &linked);
 
         for member in self.table.members() {
@@ -220,10 +225,23 @@ impl Directory {
         contacts.chain(&self.siblings).cloned().collect()
     }
 
-    /// Follows the links from this daemon. What a daemon says about its links counts only if a path leads to it.
-    fn reach(&self, linked: &SortedSet<String>) -> SortedSet<String> {
+    /// The replica ids of the members that keep to one link.
+    fn leaves(&self) -> SortedSet<&str> {
+        let leaves = self.table.members().filter(|member| member.daemon.uplink().is_some());
+        leaves.map(|member| member.daemon.replica.as_str()).collect()
+    }
+
+    /// The replica ids to which a path leads that passes through no leaf. If this daemon is one, the path starts at its `uplink`.
+    pub(crate) fn backbone(&self, uplink: Option<&str>) -> SortedSet<String> {
+        let start = uplink.map_or_else(|| self.linked(), |uplink| SortedSet::from([uplink.to_owned()]));
+        self.reach(&start, &self.leaves())
+    }
+
+    /// Follows the links from this daemon, and stops at the `ends`. What a daemon says about its links counts only if a path
+    /// leads to it.
+    fn reach(&self, linked: &SortedSet<String>, ends: &SortedSet<&str>) -> SortedSet<String> {
         let mut onward: SortedMap<&str, Vec<&String>> = SortedMap::new();
-        for links in self.table.current_links() {
+        for links in self.table.current_links().filter(|links| !ends.contains(links.from.as_str())) {
             onward.entry(&links.from).or_default().extend(&links.to);
         }
         let mut reached = SortedSet::from([self.own.replica.clone()]);

@@ -56,6 +56,12 @@ pub(crate) struct Offered {
     pub(crate) prefixes: Vec<String>,
     /// The hashes of its seeds' addresses.
     pub(crate) seeds: Vec<u64>,
+    /// Whether it has found its own line to be slow.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_slow: bool,
+    /// If it keeps to one link for that reason, the replica id of the member at the other end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) uplink: Option<String>,
 }
 
 /// One part of the links of a daemon. Only that daemon writes it.
@@ -113,6 +119,10 @@ impl Daemon {
         }
     }
 
+    pub(crate) fn uplink(&self) -> Option<&str> {
+        self.offer.as_ref()?.uplink.as_deref()
+    }
+
     pub(crate) fn has_store(&self) -> bool {
         !self.store.starts_with(NO_STORE)
     }
@@ -158,6 +168,6 @@ pub(super) fn stand_in_for_store(name: &str, address: &str) -> String {
 }
 
 /// The first digits of a replica id are those of its store, so a restart of a linked daemon changes only one part.
-fn part_of(replica: &str) -> u8 {
+pub(super) fn part_of(replica: &str) -> u8 {
     replica.bytes().take(8).fold(0, u8::wrapping_add) % PARTS
 }

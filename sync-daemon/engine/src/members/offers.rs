@@ -88,8 +88,12 @@ fn row_for(table: &Table, offer: &Offer) -> Option<Member> {
     if !known.is_none_or(is_newer) {
         return None;
     }
-    let offered =
-        Offered { number: offer.serial, prefixes: offer.prefixes.clone(), seeds: offer.seeds.clone() };
+    let offered = Offered {
+        number: offer.serial,
+        prefixes: offer.prefixes.clone(),
+        seeds: offer.seeds.clone(),
+        ..Offered::default()
+    };
     let daemon = Daemon {
         release: String::new(),
         store: store.clone(),

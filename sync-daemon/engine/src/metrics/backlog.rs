@@ -1,17 +1,18 @@
 //! [`Backlog`]: the edits of one lane that another daemon has not confirmed, without I/O.
 //!
 //! What a link has sent may still sit in a socket's buffer, and the protocol acknowledges only edits that came over that
-//! link and reached a disk. So edits are counted here, and confirmed in batches by probes: pings that are sent when the
-//! link has nothing more to send. The state has a constant size, however long a peer is down.
+//! link and reached a disk. So edits are counted here, and confirmed in batches by probes: pings that join the link's
+//! next packet once it has nothing more to send. The state has a constant size, however long a peer is down.
 
+use std::collections::VecDeque;
 use std::ops::AddAssign;
 
 use crdt::sync::Millis;
 
-/// The least time between two probes, if the second follows an edit at once and so can time its delivery.
-const TIMED_PROBE_EVERY: Millis = 100;
-/// The same for other probes. It is longer, so that under load, timed probes go first.
-pub(crate) const PROBE_EVERY: Millis = 200;
+/// The least time between two probes.
+pub(crate) const PROBE_EVERY: Millis = 100;
+/// The most probes without an answer. A probe and its answer may each wait for a packet, which takes over a second.
+const MAX_PROBES: usize = 16;
 /// A new link has caught up after this many probes in a row before which it sent only new edits. Equal digests show that
 /// sooner, but they are compared rarely, and under load they may never be equal.
 const CALM_PROBES: u32 = 5;
@@ -69,8 +70,8 @@ struct CatchUp {
 pub(crate) struct Backlog {
     /// Those from before the current link. They count until it has caught up.
     missed: Batch,
-    /// Those before the unanswered probe, if there is one.
-    probed: Option<Batch>,
+    /// Those before each unanswered probe.
+    probed: VecDeque<Batch>,
     waiting: Batch,
     last_probe: Option<Millis>,
     catch_up: Option<CatchUp>,
@@ -83,7 +84,7 @@ impl Backlog {
     }
 
     pub(crate) fn unconfirmed(&self) -> Batch {
-        self.missed.join(self.probed.unwrap_or_default()).join(self.waiting)
+        self.probed.iter().fold(self.missed, |sum, batch| sum.join(*batch)).join(self.waiting)
     }
 
     /// Records an edit.
@@ -114,15 +115,17 @@ impl Backlog {
         self.waiting.since.is_some() || self.is_catching_up()
     }
 
-    /// Whether a probe may be sent now; `timed` says whether it times an edit.
-    pub(crate) fn may_probe(&self, now: Millis, timed: bool) -> bool {
-        let pause = if timed { TIMED_PROBE_EVERY } else { PROBE_EVERY };
-        self.probed.is_none() && self.last_probe.is_none_or(|last| now >= last + pause)
+    /// Whether a probe may be sent now.
+    pub(crate) fn may_probe(&self, now: Millis) -> bool {
+        // A calm probe means something only if the peer has had the time to ask for more since the last one.
+        let most = if self.is_catching_up() { 1 } else { MAX_PROBES };
+        self.probed.len() < most && self.last_probe.is_none_or(|last| now >= last + PROBE_EVERY)
     }
 
     /// Records that a probe follows everything so far. `deltas` returns how many the daemon's links have sent.
     pub(crate) fn begin_probe(&mut self, now: Millis, deltas: impl FnOnce() -> u64) {
-        (self.probed, self.last_probe) = (Some(std::mem::take(&mut self.waiting)), Some(now));
+        self.probed.push_back(std::mem::take(&mut self.waiting));
+        self.last_probe = Some(now);
         if let Some(catch_up) = &mut self.catch_up {
             let before = std::mem::replace(&mut catch_up.deltas, deltas());
             let is_calm = catch_up.deltas.saturating_sub(before) <= std::mem::take(&mut catch_up.edits);
@@ -130,9 +133,9 @@ impl Backlog {
         }
     }
 
-    /// Records the answer to the probe.
+    /// Records the answer to the oldest probe.
     pub(crate) fn end_probe(&mut self) {
-        self.probed = None;
+        self.probed.pop_front();
         if self.catch_up.as_ref().is_some_and(|catch_up| catch_up.calm_probes >= CALM_PROBES) {
             self.mark_caught_up();
         }
@@ -161,7 +164,8 @@ mod tests {
         backlog.add(10, 3);
         backlog.begin_probe(10, || 1);
         backlog.add(50, 2);
-        assert!(!backlog.may_probe(1_000, true));
+        assert!(!backlog.may_probe(50));
+        backlog.begin_probe(200, || 2);
         assert_eq!(backlog.lag(1_000, 0), Lag { events: 5, ms: 990 });
         backlog.end_probe();
         assert_eq!(backlog.lag(1_000, 0), Lag { events: 2, ms: 950 });

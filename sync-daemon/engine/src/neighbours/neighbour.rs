@@ -120,6 +120,10 @@ impl Neighbour {
         self.wire.has_parted()
     }
 
+    pub(crate) fn has_ended(&self) -> bool {
+        self.alive.has_changed().is_err()
+    }
+
     /// Waits until the link has ended.
     pub async fn ended(&self) {
         let mut alive = self.alive.clone();

@@ -2,7 +2,9 @@
 //! lets spare seeds rest.
 
 mod addresses;
+mod duties;
 mod exchange;
+mod line;
 mod outdated;
 mod search;
 
@@ -11,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
-use crdt::sync::internal::mesh::{Action, Mesh, Offer};
+use crdt::sync::internal::mesh::{Action, Line, Mesh, Offer};
 use crdt::sync::{Config, LinkId, Millis};
 use sync_daemon_store::internal::{platform, reserved};
 use tokio::sync::Notify;
@@ -25,6 +27,8 @@ use crate::net::address::Target;
 use crate::tasks::Tasks;
 use crate::wire::Wire;
 use addresses::Rules;
+use duties::Duties;
+use line::Gauge;
 pub use search::Search;
 
 const NOT_NEEDED: &str = "this peer is no longer dialed";
@@ -52,6 +56,7 @@ pub(crate) struct Driver {
     failures: Mutex<Vec<Failure>>,
     /// What the table has last been told. Each poll would otherwise cause the next.
     told: Mutex<Option<Told>>,
+    duties: Mutex<Duties>,
     search_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -91,6 +96,7 @@ pub(crate) fn spawn(peers: &Peers, members: &Members, config: &Config, tasks: &T
     let following = Arc::clone(&driver);
     let links = neighbours.for_each(move |neighbour| exchange::follow(Arc::clone(&following), neighbour));
     tasks.spawn_essential("the exchange of members", links);
+    tasks.spawn(Arc::clone(&driver).watch_line());
     tasks.spawn_essential("the mesh", driver.run());
 }
 
@@ -115,6 +121,7 @@ impl Driver {
         };
         let mut mesh = Mesh::new(name, reserved::strip(&config.interest));
         mesh.set_accepted(!peers.0.dialed.connector().handshake.requires_tokens);
+        mesh.set_line(Line::Untried);
         Driver {
             peers,
             members,
@@ -127,6 +134,7 @@ impl Driver {
             learned_links: Mutex::default(),
             failures: Mutex::default(),
             told: Mutex::default(),
+            duties: Mutex::default(),
             search_turn: Arc::default(),
         }
     }
@@ -234,23 +242,77 @@ impl Driver {
         }
     }
 
+    /// Tells the mesh what is known about this member's line.
+    async fn watch_line(self: Arc<Self>) {
+        let mut gauge = Gauge::new(self.peers.dialer().clone());
+        let mut told = Line::Untried;
+        loop {
+            let seeds = self.peers.statuses();
+            // If all sites of a hub are slow, its own line looks the same. So only a member with a seed can count as slow.
+            let has_seeds = !self.peers.0.dialed.members().is_empty();
+            let links = if has_seeds { self.links_on_line() } else { Vec::new() };
+            let undialed = self.mesh().undialed().to_vec();
+            let undialed = Vec::from_iter(undialed.iter().filter_map(|address| Target::parse(address).ok()));
+            let mut line = gauge.look(&links, &undialed).await;
+
+            let is_seed_coming = seeds.iter().any(|seed| seed.error.is_none());
+            if !has_seeds || line == Line::Untried && links.is_empty() && !is_seed_coming {
+                line = Line::Fast;
+            }
+            match (std::mem::replace(&mut told, line), line) {
+                (before, _) if before == line => continue,
+                (_, Line::Slow) => tracing::info!("the line is slow, so this member keeps to one link"),
+                (Line::Slow, _) => tracing::info!("this member no longer keeps to one link"),
+                _ => {}
+            }
+            self.change(|mesh| mesh.set_line(line));
+        }
+    }
+
+    /// A paired device or an app's own transport does not use the line.
+    fn links_on_line(&self) -> Vec<Neighbour> {
+        let mut links = self.peers.0.lanes.neighbours().all();
+        links.retain(|link| link.device().is_none() && !link.is_app_stream() && !link.wire().is_closed());
+        links
+    }
+
+    /// The replica id of the one member that this one relies on, if its line is slow.
+    fn uplink(&self) -> Option<String> {
+        let link = self.mesh().uplink()?;
+        let neighbours = self.peers.0.lanes.neighbours().all();
+        neighbours.iter().find(|it| it.link() == link).map(|it| it.peer().id.to_string())
+    }
+
     /// Returns the next deadline.
     fn poll(self: &Arc<Self>) -> Option<Millis> {
         let rules = self.rules();
-        let offers = self.members.read(|directory| usable_offers(directory, &rules));
+        let uplink = self.uplink();
+        let (offers, table_cursor) = self.members.read(|directory| {
+            (usable_offers(directory, &rules, &directory.backbone(uplink.as_deref())), directory.cursor())
+        });
         let seeds = self.shared_seeds();
         let mut mesh = self.mesh();
         mesh.set_seeds(seeds);
         mesh.retain_offers(|address| offers.contains_key(address));
-        for offer in offers.values() {
+        for (offer, _) in offers.values() {
             mesh.handle_offer(offer);
         }
+        mesh.set_reached(
+            offers.into_iter().filter_map(|(address, (_, url))| Some((address, url?))).collect(),
+        );
         let actions = mesh.poll(self.now());
         let spare = mesh.spare_seeds();
         let deadline = mesh.next_deadline();
+        let (watched, unwatched) = mesh.watched_links();
         // Nobody dials a member again that its ring no longer needs, so its failure could never be cleared.
         lock(&self.failures).retain(|failure| mesh.has_skipped(&failure.address));
         drop(mesh);
+
+        let neighbours = self.peers.0.lanes.neighbours().all();
+        let mut duties = lock(&self.duties);
+        duties.assign(&neighbours, &watched, &unwatched);
+        duties.handle_table(&neighbours, table_cursor);
+        drop(duties);
 
         self.tell_table();
         self.peers.0.dialed.set_resting(spare);
@@ -261,7 +323,6 @@ impl Driver {
                     tokio::spawn(Arc::clone(self).dial(address, is_retry));
                 }
                 Action::Close(link) => {
-                    let neighbours = self.peers.0.lanes.neighbours().all();
                     if let Some(neighbour) = neighbours.iter().find(|it| it.link() == link) {
                         neighbour.disconnect(NOT_NEEDED);
                     }
@@ -289,8 +350,14 @@ impl Driver {
         if let Err(reason) = self.rules().check(&self.address) {
             return Err(format!("its own is of no use ({reason}), and --public-url names no other"));
         }
-        let Offer { prefixes, seeds, .. } = self.mesh().own_offer();
-        Ok(Offered { number: self.reloads.load(Ordering::Relaxed), prefixes, seeds })
+        let Offer { prefixes, seeds, is_slow, .. } = self.mesh().own_offer();
+        Ok(Offered {
+            number: self.reloads.load(Ordering::Relaxed),
+            prefixes,
+            seeds,
+            is_slow,
+            uplink: self.uplink(),
+        })
     }
 
     /// That a missing member cannot be dialed is no news.
@@ -350,15 +417,22 @@ impl Driver {
     }
 }
 
-/// The offers in the table whose addresses this daemon may dial.
-fn usable_offers(directory: &Directory, rules: &Rules) -> SortedMap<String, Offer> {
+/// The offers in the table whose addresses this daemon may dial, each with the URL of that address if the `backbone` leads to
+/// its member.
+fn usable_offers(
+    directory: &Directory,
+    rules: &Rules,
+    backbone: &SortedSet<String>,
+) -> SortedMap<String, (Offer, Option<String>)> {
     let mut offers = SortedMap::new();
     for (address, (serial, daemon)) in directory.offering() {
-        if let Some(Offered { prefixes, seeds, .. }) = daemon.offer.clone()
-            && rules.check(address).is_ok()
-        {
-            offers.insert(address.to_owned(), Offer { serial, address: address.to_owned(), prefixes, seeds });
-        }
+        let (Some(offered), Ok(target)) = (daemon.offer.clone(), rules.check(address)) else { continue };
+        let Offered { prefixes, seeds, is_slow, uplink, .. } = offered;
+        // A link to a leaf says nothing about a way to the others, since that link is the one that may have to go.
+        let is_reached = backbone.contains(uplink.as_ref().unwrap_or(&daemon.replica));
+        let is_leaf = uplink.is_some();
+        let offer = Offer { serial, address: address.to_owned(), prefixes, seeds, is_slow, is_leaf };
+        offers.insert(address.to_owned(), (offer, is_reached.then(|| target.url())));
     }
     offers
 }

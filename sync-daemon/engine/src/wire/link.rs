@@ -4,15 +4,22 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::sync::PeerInfo;
+use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::compression::{COMPRESSED, Deflater};
+use super::piggyback::{PING_WITHIN, PONG_WITHIN};
 use super::throttle::Pace;
-use super::{BINARY, PING, Refusal, Wire};
+use super::{BINARY, PONG, Refusal, Wire};
 use crate::net::greeting::Terms;
 
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(200);
 const MAX_GATHERING: Duration = Duration::from_millis(100);
+/// The timers of a link's lanes fire within this time of each other.
+const LANES_WITHIN: Duration = Duration::from_millis(5);
+/// A ping with this byte after its number may be answered with the next packet. Earlier releases answer it at once.
+const NO_HURRY: u8 = 0;
+const NUMBER_BYTES: usize = 8;
 
 /// The last bytes of the channel's messages, in the place of a lane's number.
 pub(crate) const LAST_PART: u8 = 0x40;
@@ -22,6 +29,14 @@ const MAX_PART_BYTES: usize = 8 << 10;
 /// The channel sends nothing while this many bytes wait for the socket, and looks again after a pause.
 const MAX_BACKLOG: usize = 1 << 20;
 const FULL_PAUSE: Duration = Duration::from_millis(10);
+
+/// Whether somebody may be waiting for a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Haste {
+    Prompt,
+    /// A timer has caused it. The same timer is about to fire in the other lanes, whose messages can share its packet.
+    Routine,
+}
 
 impl Wire {
     /// Applies what the two sides of a new link have agreed on in their handshake.
@@ -90,11 +105,41 @@ impl Wire {
     }
 
     /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
-    pub(crate) fn send(&self, lane: usize, message: &[u8], pace: Pace, scratch: &mut Vec<u8>) {
-        self.write(message, lane as u8, pace, true, scratch);
+    pub(crate) fn send(&self, lane: usize, message: &[u8], pace: Pace, haste: Haste, scratch: &mut Vec<u8>) {
+        let is_routine = haste == Haste::Routine && self.has_channel();
+        let gathering = self.gathering_time().or(is_routine.then_some(LANES_WITHIN));
+        self.write(message, lane as u8, pace, true, gathering, scratch);
         let mut out = self.out();
-        if !out.waiting.is_empty() {
+        // A routine message must not make the lane's next edit wait. That one ends the gathering instead.
+        let is_only_gathered = is_routine && out.gathers_until.is_some();
+        if !out.waiting.is_empty() && !is_only_gathered {
             out.busy |= 1 << lane;
+        }
+    }
+
+    /// Lets a ping with this number follow the next message, or leave alone after a while. The [`Meter`](super::meter::Meter)
+    /// learns of its answer.
+    pub(crate) fn probe(&self, number: u64) {
+        let frame = self.ping_frame(&[&number.to_be_bytes(), &[NO_HURRY]]);
+        self.out().piggyback(|waiting| waiting.set_ping(frame, Instant::now() + PING_WITHIN));
+    }
+
+    /// The same for a probe that measures a delay. It waits only for the message that its lane is about to send.
+    pub(crate) fn probe_promptly(&self, number: u64) {
+        let frame = self.ping_frame(&[&number.to_be_bytes()]);
+        self.out().piggyback(|waiting| waiting.set_ping(frame, Instant::now() + LANES_WITHIN));
+    }
+
+    /// Sends whole frames that the WebSocket layer has made by itself.
+    pub(crate) fn send_control(&self, frames: &[u8]) {
+        let payload = NUMBER_BYTES + 1;
+        let mask = if self.is_dialed() { 4 } else { 0 };
+        let is_one_pong = matches!(frames, [PONG, length, rest @ ..]
+            if usize::from(length & 0x7f) == payload && rest.len() == mask + payload);
+        if is_one_pong && self.has_channel() {
+            self.out().piggyback(|waiting| waiting.set_pong(frames.to_vec(), Instant::now() + PONG_WITHIN));
+        } else {
+            self.out().put(frames);
         }
     }
 
@@ -116,22 +161,34 @@ impl Wire {
             let size = fragment_bytes.clamp(MIN_PART_BYTES, MAX_PART_BYTES);
             let (part, after) = rest.split_at(size.min(rest.len()));
             let last = if after.is_empty() { LAST_PART } else { MORE_PARTS };
-            self.write(part, last, pace, !is_secret, &mut scratch);
+            self.write(part, last, pace, !is_secret, self.gathering_time(), &mut scratch);
             rest = after;
         }
     }
 
-    /// Writes a message, followed by the `last` byte that says whose it is.
-    fn write(&self, message: &[u8], last: u8, pace: Pace, may_compress: bool, scratch: &mut Vec<u8>) {
+    /// Writes a message, followed by the `last` byte that says whose it is. A short one waits for others for the time of `gathering`.
+    fn write(
+        &self,
+        message: &[u8],
+        last: u8,
+        pace: Pace,
+        may_compress: bool,
+        gathering: Option<Duration>,
+        scratch: &mut Vec<u8>,
+    ) {
         if self.has_expired() {
             return self.close(CloseCode::Policy, Refusal::expired(&self.granted).reason());
         }
         self.meter.sent(1, message);
+        self.expect_life();
         scratch.clear();
+        // The table of members crosses a link before its speed is known, and shrinks to a quarter.
+        let is_long_text = last >= LAST_PART && message.len() >= MIN_PART_BYTES;
+        let is_worth_compressing = is_long_text || !self.throttle.is_fast();
         // This lock lasts until the message is written, because the peer must inflate in the same order.
         let mut deflater = self.deflater();
         let compressed = match &mut deflater {
-            Some(deflater) if may_compress && !self.throttle.is_fast() => deflater.deflate(message, last),
+            Some(deflater) if may_compress && is_worth_compressing => deflater.deflate(message, last),
             _ => Ok(None),
         };
         match compressed {
@@ -146,7 +203,7 @@ impl Wire {
         if self.throttle.charge(scratch.len(), pace) {
             self.append_ping(scratch);
             out.put(scratch);
-        } else if let Some(time) = self.gathering_time() {
+        } else if let Some(time) = gathering {
             out.gather(scratch, time);
         } else {
             out.put(scratch);
@@ -165,7 +222,8 @@ impl Wire {
     }
 
     pub(crate) fn handle_pong(&self, payload: &[u8]) {
-        let Ok(number) = payload.try_into().map(u64::from_be_bytes) else { return };
+        let Some((number, [] | [NO_HURRY])) = payload.split_first_chunk::<NUMBER_BYTES>() else { return };
+        let number = u64::from_be_bytes(*number);
         self.meter.record_answer(number);
         self.throttle.record_answer(number);
         if self.compresses() && self.throttle.needs_ping() {
@@ -190,7 +248,7 @@ impl Wire {
     fn append_ping(&self, frames: &mut Vec<u8>) {
         let number = self.meter.next_probe();
         self.throttle.record_ping(number);
-        self.frame(PING, &[&number.to_be_bytes()], frames);
+        frames.extend(self.ping_frame(&[&number.to_be_bytes()]));
     }
 
     fn deflater(&self) -> Option<MutexGuard<'_, Deflater>> {

@@ -1,15 +1,18 @@
 //! [`Meter`]: what is measured on one connection, and who is at its other end.
 
-use std::collections::VecDeque;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use crdt::sync::{PeerInfo, Role, Traffic};
 use tokio::time::Instant;
 
 use super::clients::Protocol;
 use crate::metrics::Metrics;
+
+/// The least time between two timed edits on a link. Each costs a packet for the answer.
+const TIME_EVERY: Duration = Duration::from_secs(5);
 
 /// The measurements of one connection. They are its own, so connections never wait for each other to count.
 #[derive(Debug, Default)]
@@ -52,8 +55,9 @@ impl Flow {
 struct Probes {
     sent: u64,
     answered: u64,
-    /// The unanswered probes that follow a timed edit, at most one per lane.
-    timed: VecDeque<(u64, Instant, Metrics)>,
+    /// The unanswered probe that follows a timed edit, and when that edit was made.
+    timed: Option<(u64, Instant, Metrics)>,
+    last_timed: Option<Instant>,
 }
 
 impl Meter {
@@ -156,17 +160,20 @@ impl Meter {
         self.probes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the number for a new probe. Its answer ends the delivery of an edit that was made at `edited`, if any.
-    pub(crate) fn begin_probe(&self, edited: Option<Instant>, metrics: &Metrics) -> u64 {
+    /// Returns the number for a probe whose answer ends the delivery of an edit; `None` if another was timed lately.
+    pub(crate) fn next_timed_probe(&self, edited: Instant, metrics: &Metrics) -> Option<u64> {
         let mut probes = self.probes();
+        if probes.timed.is_some() || probes.last_timed.is_some_and(|last| edited < last + TIME_EVERY) {
+            return None;
+        }
         probes.sent += 1;
-        let number = probes.sent;
-        probes.timed.extend(edited.map(|edited| (number, edited, metrics.clone())));
-        number
+        probes.timed = Some((probes.sent, edited, metrics.clone()));
+        probes.last_timed = Some(edited);
+        Some(probes.sent)
     }
 
     /// Returns the number for a new probe that times no edit.
-    pub(super) fn next_probe(&self) -> u64 {
+    pub(crate) fn next_probe(&self) -> u64 {
         let mut probes = self.probes();
         probes.sent += 1;
         probes.sent
@@ -179,8 +186,7 @@ impl Meter {
             return;
         }
         probes.answered = probes.answered.max(number);
-        let answered = probes.timed.partition_point(|(probe, ..)| *probe <= number);
-        for (_, edited, metrics) in probes.timed.drain(..answered) {
+        if let Some((_, edited, metrics)) = probes.timed.take_if(|(probe, ..)| *probe <= number) {
             metrics.delivered(edited.elapsed());
         }
     }

@@ -2,6 +2,10 @@
 
 use crate::frame::Frame;
 
+/// Between daemons, a cursor that has moved by less than this waits for a message to join. Without it, the peer would only
+/// hear again of a few documents after a reconnect, which costs less than a packet.
+const WORTH_A_MESSAGE: u64 = 16;
+
 /// The position in our feed of the peer on one link.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FeedCursor {
@@ -9,6 +13,8 @@ pub(crate) struct FeedCursor {
     position: Option<u64>,
     /// The position in the last Cursor frame.
     sent: u64,
+    /// Whether the position has moved since then, and whether that is worth a message.
+    is_new: bool,
     send: bool,
 }
 
@@ -23,9 +29,17 @@ impl FeedCursor {
     }
 
     /// Moves the cursor, and schedules a Cursor frame if the peer has not been told this much.
-    pub(super) fn advance(&mut self, position: u64) {
+    pub(super) fn advance(&mut self, position: u64, is_between_daemons: bool) {
         self.position = Some(position);
-        self.send = position > self.sent;
+        let may_wait = is_between_daemons && self.sent > 0;
+        let least = if may_wait { WORTH_A_MESSAGE } else { 1 };
+        self.is_new = position > self.sent;
+        self.send = position.saturating_sub(self.sent) >= least;
+    }
+
+    /// Whether a Cursor frame should join the next message.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.is_new
     }
 
     pub(crate) fn has_work(&self) -> bool {
@@ -33,7 +47,9 @@ impl FeedCursor {
     }
 
     pub(super) fn next_frame(&mut self) -> Frame {
-        (self.send, self.sent) = (false, self.position.unwrap_or_default());
+        self.sent = self.position.unwrap_or_default();
+        self.is_new = false;
+        self.send = false;
         Frame::Cursor(self.sent)
     }
 }

@@ -29,6 +29,7 @@ pub(crate) struct DigestExchange {
     /// The hashes in the last digests of both sides.
     ours: [u8; 16],
     theirs: [u8; 16],
+    was_equal: bool,
     /// How many rounds were left out since our last digest; `None` if the peer may be waiting for another.
     skipped: Option<u32>,
     /// The change feed cursor in our last digest.
@@ -109,6 +110,11 @@ impl DigestExchange {
         self.retries == 1
     }
 
+    /// Whether the peer's last digest was equal to ours when it arrived.
+    pub(crate) fn are_equal(&self) -> bool {
+        self.was_equal
+    }
+
     pub(super) fn has_received_any(&self) -> bool {
         self.received > 0
     }
@@ -119,6 +125,7 @@ impl DigestExchange {
             self.skipped = None;
         }
         self.theirs = hash;
+        self.was_equal = is_equal;
         self.received += 1;
         if is_equal {
             self.retries = 0;
@@ -157,6 +164,7 @@ impl DigestExchange {
         // The checker skips no rounds.
         self.ours = [0; 16];
         self.theirs = [0; 16];
+        self.was_equal = false;
         self.skipped = None;
     }
 }

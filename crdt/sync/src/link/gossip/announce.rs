@@ -39,7 +39,7 @@ impl Announcements {
     }
 
     /// Records that nothing of a document is withheld any more.
-    pub(super) fn release(&mut self, doc: &DocId) {
+    pub(crate) fn release(&mut self, doc: &DocId) {
         self.withheld.remove(doc);
     }
 

@@ -8,8 +8,8 @@ use crdt::sync::{Access, DocId, Input, LinkId, Millis, PeerInfo, Role};
 use super::Node;
 use crate::access::link::LinkAccess;
 use crate::quota::{Exceeded, Quotas};
-use crate::wire::Wire;
 use crate::wire::throttle::Pace;
+use crate::wire::{Haste, Wire};
 
 /// A lane's view of a connection.
 struct Connection {
@@ -162,8 +162,14 @@ impl Connections {
         self.ready.remove(&link);
     }
 
-    /// Sends one message on each link that has pending work and a writable socket.
-    pub(super) fn transmit(&mut self, now: Millis, node: &mut Node) {
+    /// Sends one message on each link that has pending work and a writable socket. `before_sending` can add to its packet.
+    pub(super) fn transmit(
+        &mut self,
+        now: Millis,
+        node: &mut Node,
+        haste: Haste,
+        mut before_sending: impl FnMut(&Node, LinkId),
+    ) {
         for link in std::mem::take(&mut self.ready) {
             let wire = self.all.get(&link).map(|connection| &connection.wire);
             let Some(wire) = wire.filter(|wire| wire.has_room(self.lane)) else { continue };
@@ -175,7 +181,8 @@ impl Connections {
                 Pace::Nothing => None,
             };
             if let Some(message) = &message {
-                wire.send(self.lane, message, pace, &mut self.scratch);
+                before_sending(node, link);
+                wire.send(self.lane, message, pace, haste, &mut self.scratch);
             }
             // If more is pending, the link gets another turn after the others, when its socket is writable again, or
             // when its window and its bandwidth limit allow it.
@@ -194,7 +201,7 @@ impl Connections {
         if let Some(connection) = self.all.get(&link)
             && let Some(message) = node.poll_transmit(now, link)
         {
-            connection.wire.send(self.lane, &message, Pace::Urgent, &mut self.scratch);
+            connection.wire.send(self.lane, &message, Pace::Urgent, Haste::Prompt, &mut self.scratch);
         }
     }
 

@@ -1,5 +1,6 @@
 //! [`Lag`]: measures how far other daemons are behind in a lane: it keeps a [`Backlog`] for each, and sends their probes.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
@@ -38,8 +39,8 @@ struct Follower {
     backlog: Backlog,
     /// The edit that the next probe times.
     sample: Option<(DocId, Span, Instant)>,
-    /// The unanswered probe on each link.
-    probes: Vec<(Arc<Wire>, u64)>,
+    /// The unanswered probes, oldest first, each with its number on every link.
+    probes: VecDeque<Vec<(Arc<Wire>, u64)>>,
 }
 
 impl Follower {
@@ -51,7 +52,7 @@ impl Follower {
             links: SortedMap::new(),
             backlog: Backlog::new(missed),
             sample: None,
-            probes: Vec::new(),
+            probes: VecDeque::new(),
         }
     }
 
@@ -63,41 +64,51 @@ impl Follower {
     }
 
     fn collect_answers(&mut self) {
-        if !self.probes.is_empty() && self.probes.iter().all(|(wire, n)| wire.meter().is_answered(*n)) {
-            self.probes.clear();
+        let is_answered = |(wire, number): &(Arc<Wire>, u64)| wire.meter().is_answered(*number);
+        while self.probes.front().is_some_and(|probe| probe.iter().all(is_answered)) {
+            self.probes.pop_front();
             self.backlog.end_probe();
         }
     }
 
     fn add(&mut self, now: Millis, doc: &DocId, events: u64, last: Option<&Span>) {
-        self.collect_answers();
         self.backlog.add(now, events);
-        if self.sample.is_none() && !self.links.is_empty() && self.backlog.may_probe(now, true) {
+        if self.sample.is_none() && !self.links.is_empty() && self.backlog.may_probe(now) {
             self.sample = last.map(|span| (doc.clone(), *span, Instant::now()));
         }
     }
 
     /// Sends a probe if one is due and the links have sent everything.
     fn probe(&mut self, now: Millis, node: &Node, metrics: &Metrics) {
-        self.collect_answers();
         // A new document is announced first, and a probe may confirm its edits before the daemon has asked for them.
         if !self.backlog.needs_probe() && self.links.keys().any(|link| node.is_sending_large(*link)) {
             self.backlog.add(now, 1);
         }
-        let is_due = self.backlog.needs_probe() && self.backlog.may_probe(now, self.sample.is_some());
-        if !is_due || self.links.keys().any(|link| node.owes(*link)) {
+        if !self.backlog.needs_probe() {
+            return;
+        }
+        self.collect_answers();
+        if !self.backlog.may_probe(now) || self.links.keys().any(|link| node.owes(*link)) {
             return;
         }
         let mut sample = self.sample.take();
+        let mut numbers = Vec::new();
         for (link, wire) in &self.links {
             // An edit that was only announced on this link takes another path, so it cannot be timed here.
             let was_sent = |(doc, span, _): &mut (DocId, Span, Instant)| {
                 node.peer_version(*link, doc).is_some_and(|version| version.get(span.replica) >= span.to)
             };
-            let number = wire.meter().begin_probe(sample.take_if(was_sent).map(|(.., at)| at), metrics);
-            wire.probe(number);
-            self.probes.push((Arc::clone(wire), number));
+            let timed =
+                sample.take_if(was_sent).and_then(|(.., at)| wire.meter().next_timed_probe(at, metrics));
+            let number = timed.unwrap_or_else(|| wire.meter().next_probe());
+            if timed.is_some() {
+                wire.probe_promptly(number);
+            } else {
+                wire.probe(number);
+            }
+            numbers.push((Arc::clone(wire), number));
         }
+        self.probes.push_back(numbers);
         let own_links = node.links().filter(|(link, ..)| self.links.contains_key(link));
         self.backlog.begin_probe(now, || own_links.map(|(.., traffic)| traffic.deltas_out).sum());
     }
@@ -200,7 +211,15 @@ impl Lag {
         }
     }
 
-    /// Sends the probes that are due. Call it after the links have transmitted.
+    /// Lets a probe join the message that the node has just made for a link, if one is due.
+    pub(super) fn probe_with_message(&mut self, now: Millis, node: &Node, link: LinkId) {
+        let follower = self.daemons.values_mut().find(|follower| follower.links.contains_key(&link));
+        if let Some(follower) = follower {
+            follower.probe(now, node, &self.metrics);
+        }
+    }
+
+    /// Sends the other probes that are due. Call it after the links have transmitted.
     pub(super) fn send_probes(&mut self, node: &Node) {
         self.deadline = None;
         if self.daemons.is_empty() {

@@ -10,6 +10,7 @@ use super::silence::Verdict;
 use super::{Driver, LaneStore, Node};
 use crate::access::link::LinkAccess;
 use crate::event::Event;
+use crate::wire::Haste;
 
 impl Driver {
     /// Passes a message to the node, unless it has to wait for a shared store.
@@ -51,7 +52,7 @@ impl Driver {
     }
 
     /// Transmits on the links that are ready and need not stay silent.
-    pub(super) fn transmit(&mut self) {
+    pub(super) fn transmit(&mut self, haste: Haste) {
         let now = self.now();
         self.silences.links().for_each(|link| self.connections.mark_ready(link));
         for link in self.connections.ready() {
@@ -64,7 +65,8 @@ impl Driver {
                 Verdict::Reconnect => self.send_away(link, "a damaged document has changed; connect again"),
             }
         }
-        self.connections.transmit(now, &mut self.node);
+        let probe = |node: &Node, link| self.lag.probe_with_message(now, node, link);
+        self.connections.transmit(now, &mut self.node, haste, probe);
     }
 
     /// Handles the end of a connection.

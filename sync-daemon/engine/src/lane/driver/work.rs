@@ -14,6 +14,7 @@ use super::membership::is_only_readable;
 use super::offload::{After, Edit, Finished, Job, Refuse};
 use super::{Command, Driver, LaneStore, Publish, Work};
 use crate::lane::OFFLOAD_EVENTS;
+use crate::wire::Haste;
 
 /// A document that takes this much memory is large, however few events it has.
 const LARGE_MEMORY: usize = 512 << 10;
@@ -203,7 +204,7 @@ impl Driver {
         let Some(id) = self.continue_after(now, offloaded, after) else { return };
         // The work that waits lends the document out again. With steady requests, links would never get their turn.
         self.handle_outputs();
-        self.transmit();
+        self.transmit(Haste::Prompt);
         self.resume_waiting(now, id);
     }
 

@@ -5,7 +5,7 @@ use crdt::internal::sorted::SortedSet;
 
 use super::placement::Placement;
 use super::{Author, Contact, Directory};
-use crate::members::entry::{Daemon, Links, Member, PARTS};
+use crate::members::entry::{Daemon, Links, Member, PARTS, part_of};
 
 const IS_UNCHECKED: &str = "its access token is missing or limited, or has not been checked yet";
 /// A link that adds no path is written only at this age. Most end sooner, as they stand in for a member that is away.
@@ -153,13 +153,17 @@ impl Directory {
             }
         }
         if told.len() < linked.len() {
-            let reached = self.reach(&told);
+            let reached = self.reach(&told, &self.leaves());
             told.extend(linked.difference(&reached).cloned());
         }
         told
     }
 
     fn write_own_links(&mut self, now: u64, linked: &SortedSet<String>) {
+        // Members check their quiet links when the table changes. So it changes even if a lost link was never written, as
+        // long as it shows another path to the neighbour.
+        let mut lost = std::mem::take(&mut self.lost);
+        lost.retain(|replica| self.reached.contains(replica) && !linked.contains(replica));
         let Some(id) = &self.own_id else { return };
         let from = &self.own.replica;
         let mut parts = Links::divide(id, from, &self.worth_telling(now, linked), &self.failures);
@@ -167,7 +171,8 @@ impl Directory {
             let empty = Links::empty(id, part, from);
             let wanted = parts.remove(&part).unwrap_or_else(|| empty.clone());
             let known = self.table.links_at(id, part).filter(|known| known.from == *from).unwrap_or(&empty);
-            if (&known.to, &known.failed) != (&wanted.to, &wanted.failed) {
+            let has_lost = lost.iter().any(|replica| part_of(replica) == part);
+            if has_lost || (&known.to, &known.failed) != (&wanted.to, &wanted.failed) {
                 self.table.write_links(now, wanted);
             }
         }

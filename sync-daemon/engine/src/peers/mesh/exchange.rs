@@ -8,7 +8,7 @@ use crdt::sync::internal::mesh::Origin;
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::internal::platform::wall_clock_ms;
 
-use super::{Driver, NOT_NEEDED, outdated};
+use super::{Driver, NOT_NEEDED, lock, outdated};
 use crate::members::{Attendance, Author, Directory, Entries, Standing, author_of_row};
 use crate::neighbours::{AskError, Neighbour, Topic};
 
@@ -227,6 +227,7 @@ impl<'a> Link<'a> {
 
 impl Drop for Link<'_> {
     fn drop(&mut self) {
+        lock(&self.driver.duties).handle_link_down(self.neighbour);
         self.driver.change(|mesh| mesh.handle_link_down(self.neighbour.link()));
     }
 }

@@ -23,6 +23,8 @@ const COMMIT_RECORDS: usize = 2048;
 const COMMIT_BYTES: usize = 8 << 20;
 /// The maximum number of records in half of the log, which are moved into the tables at once.
 const LOG_RECORDS: usize = 4096;
+/// A record changes about one page of the tables, which stays in memory until the checkpoint is durable.
+const PAGE_BYTES: usize = 4096;
 /// The minimum time between the beginnings of two commits, so that under load, each one includes more records. A record that
 /// arrives after a longer pause does not wait.
 const COMMIT_EVERY: Duration = Duration::from_millis(5);
@@ -38,6 +40,7 @@ pub(in crate::embedded) struct Writer {
     /// The half of the log in use, and its records.
     half: WalFile,
     logged: Vec<Record>,
+    max_logged: usize,
     /// The other half, unless it is being checkpointed.
     other: Option<WalFile>,
     emptied: threads::Receiver<WalFile>,
@@ -66,6 +69,7 @@ impl Writer {
         let writer = Writer {
             half,
             logged,
+            max_logged: LOG_RECORDS,
             other: Some(other),
             emptied,
             jobs,
@@ -76,6 +80,11 @@ impl Writer {
             state,
         };
         Ok((writer, checkpointer))
+    }
+
+    /// Makes checkpoints small enough that each needs about this much memory.
+    pub(in crate::embedded) fn limit_checkpoints(&mut self, bytes: usize) {
+        self.max_logged = LOG_RECORDS.min(bytes / PAGE_BYTES);
     }
 
     #[cfg(feature = "simulation")]
@@ -284,7 +293,7 @@ impl Writer {
 
     /// Prepares records for writing. Returns whether they fit into the half of the log in use.
     fn has_room<'a, I: Iterator<Item = &'a Record>>(&mut self, records: impl Fn() -> I) -> bool {
-        let few = self.logged.is_empty() || self.logged.len() + records().count() <= LOG_RECORDS;
+        let few = self.logged.is_empty() || self.logged.len() + records().count() <= self.max_logged;
         self.half.stage(records()) && few
     }
 

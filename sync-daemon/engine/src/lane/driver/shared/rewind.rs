@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::working_set::Stored;
 use crate::lane::driver::write_ahead::Resend;
 use crate::lane::driver::{Driver, LaneStore};
+use crate::wire::Haste;
 
 /// How long a stopping lane waits for the store, and how often it looks at its timers meanwhile.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
@@ -150,7 +151,7 @@ impl Driver {
             follower.read_back(&self.node, awaited);
             let _ = timeout(STOP_TICK, self.store.reported(self.lane)).await;
             self.handle_reports(self.now());
-            self.flush().await;
+            self.flush(Haste::Prompt).await;
         }
         if let Some(follower) = self.store.follower() {
             follower.close(&self.node);

@@ -1,0 +1,209 @@
+//! [`Gauge`]: finds out whether this member's own line is slow.
+//!
+//! One late answer may be the fault of the other side. If all members answer late at the same time, although few bytes get
+//! through, the queue is on the one line that they have in common.
+//!
+//! Setting up a link takes a slow line several seconds. So a member lets its first link show what the line carries, and
+//! only then dials others. To compare that link with something, it times a bare TCP connection to them.
+
+use std::time::Duration;
+
+use crdt::sync::internal::mesh::Line;
+use futures_util::future::{join, join_all};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::dial::Dialer;
+use crate::neighbours::Neighbour;
+use crate::net::address::Target;
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// The line is tested each time that it has carried this many bytes.
+const TEST_AFTER_BYTES: u64 = 8 << 10;
+/// An answer is late if it takes this much longer than a round trip.
+const QUEUE_TIME: Duration = Duration::from_millis(400);
+/// A link that has come up on a full line has never seen its true round trip. Even a satellite's is shorter than this.
+const LONGEST_ROUND_TRIP: Duration = Duration::from_millis(700);
+/// A timer that is later than this shows that the machine is busy, which delays the answers too.
+const TIMER_SLACK: Duration = Duration::from_millis(100);
+/// How many tests in a row must find the line full.
+const TESTS_TO_JUDGE: u8 = 2;
+/// A line that carries more bytes a second than this, about 1 Mbit/s, is not slow.
+const SLOW_RATE: f64 = (128 << 10) as f64;
+/// For how long a line counts as slow after it was last found full. The time without a link does not count.
+const SLOW_FOR: Duration = Duration::from_secs(3600);
+/// The longest pause in the exchange of a backlog, as a time and a number of round trips.
+const PAUSE_IN_BACKLOG: (Duration, u32) = (Duration::from_millis(500), 3);
+/// The exchange goes on while the link carries this many bytes within such a time, but it holds up other links only so long.
+const BUSY_BYTES: u64 = 2 << 10;
+const UNTRIED_AT_MOST: Duration = Duration::from_secs(30);
+/// A link has stalled if it is silent for this long after a ping.
+const STALLED_AFTER: (Duration, u32) = (Duration::from_secs(5), 4);
+
+/// The bytes that some links have carried.
+#[derive(Clone, Copy, Debug)]
+struct Carried {
+    sent: u64,
+    received: u64,
+}
+
+impl Carried {
+    fn by(links: &[Neighbour]) -> Self {
+        Carried {
+            sent: links.iter().map(|link| link.wire().bytes_out()).sum(),
+            received: links.iter().map(|link| link.wire().bytes_in()).sum(),
+        }
+    }
+
+    /// The bytes in the busier direction.
+    fn since(self, earlier: Carried) -> u64 {
+        self.sent.saturating_sub(earlier.sent).max(self.received.saturating_sub(earlier.received))
+    }
+}
+
+/// The result of pinging all neighbours at once.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Finding {
+    /// The line is full, and carries little.
+    Full,
+    /// It carries more than a slow line can.
+    Wide,
+    Nothing,
+}
+
+/// Watches the line. It sends nothing while the links are idle.
+pub(super) struct Gauge {
+    dialer: Dialer,
+    /// The bytes that the links have carried since the last test.
+    untested: u64,
+    full_tests: u8,
+    is_untried: bool,
+    /// While the line is untried: when it was last seen to be busy, and what it had carried by then.
+    busy: Option<(Instant, Carried)>,
+    slow_until: Option<Instant>,
+}
+
+impl Gauge {
+    pub(super) fn new(dialer: Dialer) -> Self {
+        Gauge { dialer, untested: 0, full_tests: 0, is_untried: true, busy: None, slow_until: None }
+    }
+
+    /// Watches the `links` for a moment. `undialed` are the members that wait for the verdict to be dialed.
+    pub(super) async fn look(&mut self, links: &[Neighbour], undialed: &[Target]) -> Line {
+        // A single link cannot show whose line is full. It can confirm that of a member which keeps to one link.
+        let is_telling = links.len() + undialed.len() > 1 || self.slow_until.is_some();
+        let is_test_due = self.untested >= TEST_AFTER_BYTES || self.full_tests > 0;
+        if is_test_due && is_telling {
+            let finding = self.test(links, undialed).await;
+            self.record(finding);
+        } else {
+            let before = Carried::by(links);
+            sleep(LOOK_EVERY).await;
+            self.untested = self.untested.saturating_add(Carried::by(links).since(before));
+            self.full_tests = 0;
+        }
+        self.verdict(links)
+    }
+
+    fn record(&mut self, finding: Finding) {
+        self.untested = 0;
+        self.full_tests = if finding == Finding::Full { self.full_tests + 1 } else { 0 };
+        if self.full_tests == TESTS_TO_JUDGE {
+            self.full_tests = 0;
+            self.slow_until = Some(Instant::now() + SLOW_FOR);
+        }
+        if finding == Finding::Wide {
+            self.slow_until = None;
+        }
+    }
+
+    fn verdict(&mut self, links: &[Neighbour]) -> Line {
+        let now = Instant::now();
+        if links.iter().all(Neighbour::has_ended) {
+            // The next link may find a backlog.
+            self.is_untried = true;
+            self.busy = None;
+            self.slow_until = self.slow_until.map(|_| now + SLOW_FOR);
+        } else if self.is_untried {
+            self.is_untried = self.is_exchanging_backlog(links);
+        }
+        self.slow_until.take_if(|until| *until <= now);
+
+        // A link that has stalled may take 45 seconds to end, and edits should find another way before that.
+        if links.iter().any(|link| link.is_dialed() && has_stalled(link)) {
+            Line::Fast
+        } else if self.slow_until.is_some() {
+            Line::Slow
+        } else if self.is_untried {
+            Line::Untried
+        } else {
+            Line::Fast
+        }
+    }
+
+    fn is_exchanging_backlog(&mut self, links: &[Neighbour]) -> bool {
+        let carried = Carried::by(links);
+        self.busy.take_if(|(_, before)| carried.since(*before) >= BUSY_BYTES);
+        let (busy_at, _) = self.busy.get_or_insert((Instant::now(), carried));
+        let is_busy = links.iter().any(|link| busy_at.elapsed() < allowance(PAUSE_IN_BACKLOG, link));
+        is_busy && links.iter().all(|link| link.wire().age() < UNTRIED_AT_MOST)
+    }
+
+    async fn test(&self, links: &[Neighbour], undialed: &[Target]) -> Finding {
+        let Some(round_trip) = links.iter().map(Neighbour::round_trip).min() else { return Finding::Nothing };
+        let began = Instant::now();
+        let before = Carried::by(links);
+        let pings = join_all(links.iter().map(answers_late));
+        let connections = join_all(undialed.iter().map(|target| self.accepts_late(target, round_trip)));
+        let (linked, unlinked) = join(pings, connections).await;
+
+        let rate = Carried::by(links).since(before) as f64 / began.elapsed().max(QUEUE_TIME).as_secs_f64();
+        if rate > SLOW_RATE {
+            Finding::Wide
+        } else if linked.contains(&false) || unlinked.contains(&false) {
+            Finding::Nothing
+        } else {
+            Finding::Full
+        }
+    }
+
+    /// Whether a member neither accepts nor refuses a TCP connection in time.
+    async fn accepts_late(&self, target: &Target, round_trip: Duration) -> bool {
+        let connecting = self.dialer.open(target.name(), target.port(), false);
+        let Ok(result) = timeout(late_after(round_trip), connecting).await else { return true };
+        if let Ok(stream) = result {
+            self.dialer.note_answer(stream.address);
+        }
+        false
+    }
+}
+
+fn late_after(round_trip: Duration) -> Duration {
+    round_trip.min(LONGEST_ROUND_TRIP) + QUEUE_TIME
+}
+
+/// Whether a neighbour answers a ping, but late. One that never does is gone, which says nothing about the line.
+async fn answers_late(link: &Neighbour) -> bool {
+    let wire = link.wire();
+    let allowed = late_after(link.round_trip());
+    let began = Instant::now();
+    let ping = wire.ping_with_number();
+    sleep(allowed).await;
+    if wire.meter().is_answered(ping) || began.elapsed() > allowed + TIMER_SLACK {
+        return false;
+    }
+    while !wire.meter().is_answered(ping) {
+        if has_stalled(link) || link.has_ended() {
+            return false;
+        }
+        sleep(TIMER_SLACK).await;
+    }
+    true
+}
+
+fn has_stalled(link: &Neighbour) -> bool {
+    link.wire().unanswered_for().is_some_and(|time| time > allowance(STALLED_AFTER, link))
+}
+
+fn allowance((time, round_trips): (Duration, u32), link: &Neighbour) -> Duration {
+    time + round_trips * link.round_trip()
+}
