@@ -12,6 +12,8 @@
 //!
 //! How the offers spread is up to the caller. A daemon has them in its table of members.
 
+#[cfg(test)]
+mod laws;
 mod offer;
 #[cfg(test)]
 mod tests;
@@ -72,6 +74,8 @@ pub enum Action {
 struct Link {
     member: Option<String>,
     origin: Origin,
+    /// Whether the other side has dialed it as its seed, and so will not close it.
+    is_their_seed: bool,
 }
 
 /// The result of walking along the rings.
@@ -231,7 +235,15 @@ impl Mesh {
         if member.as_ref().is_some_and(|member| self.absent.contains_key(member)) {
             self.absent.clear();
         }
-        self.links.insert(link, Link { member, origin });
+        let is_their_seed = self.links.get(&link).is_some_and(|known| known.is_their_seed);
+        self.links.insert(link, Link { member, origin, is_their_seed });
+    }
+
+    /// Takes note that the other side of an incoming link has this member as its seed.
+    pub fn handle_seed_link(&mut self, link: LinkId) {
+        if let Some(link) = self.links.get_mut(&link) {
+            link.is_their_seed = true;
+        }
     }
 
     /// Takes note that a link has ended.
@@ -427,7 +439,10 @@ impl Mesh {
         let mut actions = Vec::new();
         for (link, member) in learned {
             // Of two members that have dialed each other, only one may give way.
-            let gives_way = self.is_accepted && self.address > member && self.uplink != Some(link);
+            let is_their_seed =
+                self.links.values().any(|it| it.is_their_seed && it.member.as_ref() == Some(&member));
+            let gives_way =
+                self.is_accepted && (is_their_seed || self.address > member) && self.uplink != Some(link);
             let is_double =
                 self.has_link(&member, Origin::Seed) || gives_way && self.has_link(&member, Origin::Incoming);
             if self.dials.contains(&member) && (is_double || !keep.contains(&member)) {

@@ -5,6 +5,7 @@ mod authors;
 mod automerge;
 mod clock_skew;
 mod compact;
+mod costs;
 mod delta_sizes;
 mod documents;
 mod graphs;

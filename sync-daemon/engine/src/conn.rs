@@ -52,6 +52,8 @@ async fn until_expired(wire: &Wire) {
 }
 
 #[cfg(test)]
+mod quiet_tests;
+#[cfg(test)]
 mod tests;
 
 /// How often an idle connection checks whether the answers of the app's backend still hold.

@@ -100,6 +100,9 @@ pub const REVOCATIONS: &str = "revocations.json";
 /// delays no other lane: when a lane has used its part, it has to wait.
 const QUEUE: usize = 4096;
 const QUEUE_BYTES: usize = 64 << 20;
+/// A record keeps its document in memory until it is durable, and then about two pages until its checkpoint is. So the queue
+/// and each checkpoint have at most one record for each so many bytes of the page cache.
+const MEMORY_FOR_RECORD: usize = 8 << 10;
 /// The minimum and maximum size of the page cache, which is a quarter of the memory for documents.
 const PAGES: (usize, usize) = (4 << 20, 64 << 20);
 /// How often simulated threads look for work.
@@ -207,6 +210,8 @@ pub struct Store {
     tasks: mpsc::Sender<Task>,
     /// For each lane, how many more bytes of records may wait.
     room: [Arc<Semaphore>; LANES],
+    /// What a small record counts for, so that each lane has places in the queue.
+    least_room: usize,
     /// What the store's threads share with each other and with the lanes.
     pub state: Arc<StoreState>,
     requests: threads::Sender<Request>,
@@ -322,7 +327,8 @@ impl Store {
                 }
                 failed(state.health().failure().map_or(error, Error::from))
             })?;
-        writer.limit_checkpoints(page_cache_bytes);
+        let records = (page_cache_bytes / MEMORY_FOR_RECORD).clamp(QUEUE / 8, QUEUE);
+        writer.limit_checkpoints(records);
         checkpointer.reclaimer = reclaimer(&checkpointer);
         let (id, db) = (checkpointer.id, Arc::clone(&checkpointer.shared));
         let reader = Reader::new(Arc::clone(&db), Arc::clone(&state));
@@ -358,10 +364,11 @@ impl Store {
         ];
         let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES / LANES)));
         let threads = Threads { running: threads, db: Arc::clone(&db), state: Arc::clone(&state) };
-        Ok(Opened { store: Store { tasks, room, state, requests, db }, id, threads })
+        let least_room = QUEUE_BYTES / records;
+        Ok(Opened { store: Store { tasks, room, least_room, state, requests, db }, id, threads })
     }
 
-    /// Queues a record for the write-ahead log. Waits only if the disk is hundreds of records, or 8 MiB,
+    /// Queues a record for the write-ahead log. Waits only if the disk is 64 to 512 records, or 8 MiB,
     /// behind this lane.
     pub(crate) async fn append(&self, record: Record) {
         self.queue(record, Task::Append).await;
@@ -378,8 +385,7 @@ impl Store {
         if record.is_content() {
             self.state.unsaved().record_taken();
         }
-        // Small records count as more, so that each lane has room in the queue.
-        let bytes = record.delta.body.len().clamp(QUEUE_BYTES / QUEUE, QUEUE_BYTES / LANES) as u32;
+        let bytes = record.delta.body.len().clamp(self.least_room, QUEUE_BYTES / LANES) as u32;
         let Some(room) = self.room.get(usize::from(lane(&record.doc))) else { return };
         let Ok(room) = Arc::clone(room).acquire_many_owned(bytes).await else { return };
         // The thread does not end before this sender is dropped.

@@ -56,6 +56,7 @@ mod reload;
 mod reporting;
 mod retention;
 mod slow_lines;
+mod slow_member;
 mod sockets;
 mod stars;
 mod streams;

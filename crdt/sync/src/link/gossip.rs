@@ -25,6 +25,8 @@ use crate::{Config, DocId, Document, Interest, Kind, MAX_FRAME_ENTRIES, MAX_VERS
 
 /// A peer that lacks at most this many events of a document is served like one that is up to date.
 const NEARLY_CAUGHT_UP: u64 = 32;
+/// How many documents of a first sync a link may await that another link is to bring.
+const MAX_AWAITED_IN_STANDBY: usize = 256;
 
 impl Link {
     /// Announces a document. `is_owed_ack` says whether the peer's edits of it are still to be acknowledged.
@@ -74,6 +76,20 @@ impl Link {
         self.docs.charged_entries() <= max_charged_entries(config) / 4 * 3 || self.docs.contains(doc)
     }
 
+    /// Whether to ignore a Have, because the link stands by in a first sync and is far ahead of the one that delivers. Each
+    /// awaited document takes memory. Without our reply the peer announces fewer, and the next digest finds any that are missed.
+    pub(crate) fn is_too_far_ahead(&self, doc: &DocId, theirs: &VersionVector, config: &Config) -> bool {
+        self.requests.awaited() >= MAX_AWAITED_IN_STANDBY
+            && !self.docs.contains(doc)
+            && !self.docs.is_in_sync(&config.interest, self.scope.interest())
+            && self.is_lazy_for(theirs)
+    }
+
+    /// Whether a version has authors, and the peer is to push none of them.
+    fn is_lazy_for(&self, version: &VersionVector) -> bool {
+        !version.is_empty() && version.iter().all(|(author, _)| self.tree.is_pruned_by_us(author))
+    }
+
     /// Records entries of the peer's version. Returns whether the peer needs our own Have in reply.
     pub(crate) fn record_entries<D: Document>(
         &mut self,
@@ -114,10 +130,8 @@ impl Link {
         rng: &mut Jitter,
     ) {
         // A peer that is in sync and only announces these authors does not wait for the reply, because it would push nothing.
-        let is_lazy = !have.version.is_empty()
-            && have.version.iter().all(|(author, _)| self.tree.is_pruned_by_us(author))
-            && self.docs.is_in_sync(&config.interest, self.scope.interest());
-        if is_lazy && self.is_between_daemons(config) {
+        let is_in_sync = self.docs.is_in_sync(&config.interest, self.scope.interest());
+        if is_in_sync && self.is_lazy_for(have.version) && self.is_between_daemons(config) {
             let at = self.cadence.next(now, config.have_interval, rng);
             self.announcements.push_delayed(at, have.doc);
         } else {

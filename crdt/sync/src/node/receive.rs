@@ -254,6 +254,9 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(index)?;
         let theirs = link.wire.decode_version(entries)?;
+        if link.is_too_far_ahead(&doc, &theirs, &self.config) {
+            return Ok(());
+        }
         // A peer that is still waiting for a tombstone announces it without events.
         if !theirs.is_empty() && self.brings_deletion(id, &doc, kind) {
             self.judge_deletion(id, &doc, &theirs, false);

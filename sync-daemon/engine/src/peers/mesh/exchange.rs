@@ -56,6 +56,8 @@ pub(super) async fn answer(
         Question::First { requires_tokens, digest, is_learned, .. } => {
             if is_learned {
                 driver.note_learned_link(&from);
+            } else if !from.is_dialed() {
+                driver.change(|mesh| mesh.handle_seed_link(from.link()));
             }
             let mut welcome = Welcome {
                 requires_tokens: driver.requires_tokens(),

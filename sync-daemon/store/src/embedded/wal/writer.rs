@@ -23,8 +23,6 @@ const COMMIT_RECORDS: usize = 2048;
 const COMMIT_BYTES: usize = 8 << 20;
 /// The maximum number of records in half of the log, which are moved into the tables at once.
 const LOG_RECORDS: usize = 4096;
-/// A record changes about one page of the tables, which stays in memory until the checkpoint is durable.
-const PAGE_BYTES: usize = 4096;
 /// The minimum time between the beginnings of two commits, so that under load, each one includes more records. A record that
 /// arrives after a longer pause does not wait.
 const COMMIT_EVERY: Duration = Duration::from_millis(5);
@@ -82,9 +80,9 @@ impl Writer {
         Ok((writer, checkpointer))
     }
 
-    /// Makes checkpoints small enough that each needs about this much memory.
-    pub(in crate::embedded) fn limit_checkpoints(&mut self, bytes: usize) {
-        self.max_logged = LOG_RECORDS.min(bytes / PAGE_BYTES);
+    /// Lets half of the log take at most this many records.
+    pub(in crate::embedded) fn limit_checkpoints(&mut self, records: usize) {
+        self.max_logged = LOG_RECORDS.min(records);
     }
 
     #[cfg(feature = "simulation")]
