@@ -188,14 +188,14 @@ impl Mesh {
         self.uplink
     }
 
-    /// Divides the links to members that are not seeds into those that must be watched for silence, and the rest. A member
+    /// Divides the links to members into those that must be watched for silence, and the rest. A member
     /// watches its seeds, or else its successors, so the watched links of all members connect the mesh.
     pub fn watched_links(&self) -> (Vec<LinkId>, Vec<LinkId>) {
         let has_seed = self.links.values().any(|link| link.origin == Origin::Seed && link.member.is_some());
         let (mut watched, mut rest) = (Vec::new(), Vec::new());
         for (id, link) in &self.links {
-            let Some(member) = link.member.as_ref().filter(|_| link.origin != Origin::Seed) else { continue };
-            if !has_seed && self.successors.contains(member) {
+            let Some(member) = &link.member else { continue };
+            if link.origin == Origin::Seed || !has_seed && self.successors.contains(member) {
                 watched.push(*id);
             } else {
                 rest.push(*id);

@@ -355,7 +355,7 @@ impl<D: Document> Node<D> {
         for id in self.links.due(now) {
             let Node { config, outputs, docs, links, .. } = self;
             let Some(link) = links.get_mut(&id) else { continue };
-            let next_digest = link.cadence.next(now, config.anti_entropy_interval, &mut self.rng);
+            let next_digest = link.cadence.next_round(now, config.anti_entropy_interval, &mut self.rng);
             link.handle_timeout(now, config);
             if !D::IS_CLIENT_ONLY {
                 link.retry_refused(now, docs, self.plumtree.graft_timeout());

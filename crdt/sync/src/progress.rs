@@ -179,7 +179,8 @@ impl Progress {
         let is_full =
             link.docs.len() > self.max_docs || link.docs.charged_entries() > max_charged_entries(config) / 2;
         let has_many = is_daemon && link.docs.len() > STATES_FOR_DAEMON;
-        if config.role == Role::Daemon
+        if !D::IS_CLIENT_ONLY
+            && config.role == Role::Daemon
             && (is_full || has_many)
             && let Some(slot) = docs.get(doc)
             && (is_full || is_cheap_to_restore(link, doc, slot.version()))

@@ -2,12 +2,12 @@
 
 use crdt::testkit::sim::{Plan, Topology, run};
 
-/// The most bytes of a Delta frame for a small write, and of any other frame that the write causes.
-const DELTA_BYTES: f64 = 40.0;
-const CONTROL_BYTES: f64 = 16.0;
+/// The most bytes of a Delta frame for a small write, and of the other frames on average.
+const DELTA_BYTES: f64 = 20.0;
+const CONTROL_BYTES: f64 = 8.0;
 
 /// Each receiver gets one delta, and acknowledges it. Announcements cover several writes, so a link that is not in the
-/// writer's tree carries less than one frame for each.
+/// writer's tree carries less than one frame for each write and direction.
 #[test]
 fn a_write_costs_one_delta_for_each_receiver_and_little_on_other_links() {
     let mut faults = Vec::new();
@@ -28,10 +28,10 @@ fn a_write_costs_one_delta_for_each_receiver_and_little_on_other_links() {
             println!("{} of {nodes}, {links} links: {cost:.2?}", topology.name());
 
             let receivers = cost.least_frames;
+            let most_others = receivers + 1.5 * links;
             let has_few_deltas = cost.frames_per_edit <= 1.05 * receivers;
-            let has_few_others = cost.control_per_edit <= receivers + links;
-            let has_few_bytes =
-                cost.bytes_per_edit <= receivers * DELTA_BYTES + (receivers + links) * CONTROL_BYTES;
+            let has_few_others = cost.control_per_edit <= most_others;
+            let has_few_bytes = cost.bytes_per_edit <= receivers * DELTA_BYTES + most_others * CONTROL_BYTES;
             if cost.delivered < 1.0 || !has_few_deltas || !has_few_others || !has_few_bytes {
                 faults.push(format!("{} of {nodes}", topology.name()));
             }

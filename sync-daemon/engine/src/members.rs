@@ -269,7 +269,12 @@ impl Members {
 impl Drop for Attendance {
     fn drop(&mut self) {
         let Attendance { members, neighbour } = self;
-        members.change(|it| it.handle_link_down(wall_clock_ms(), neighbour.link(), neighbour.has_parted()));
+        members.change(|directory| {
+            if neighbour.wire().unanswered_for().is_some() && !neighbour.has_parted() {
+                directory.handle_silence(neighbour.link());
+            }
+            directory.handle_link_down(wall_clock_ms(), neighbour.link(), neighbour.has_parted());
+        });
     }
 }
 

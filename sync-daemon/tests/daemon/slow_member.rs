@@ -1,15 +1,15 @@
 //! A member of a mesh whose links all share one slow line.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use sync_daemon::{Peer, PeerConfig, PeerOptions};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use crate::support::*;
 
@@ -18,10 +18,10 @@ const BYTES_A_SECOND: u32 = 16_000;
 /// The line of one member. Every member is behind a proxy, which puts that member's connections onto the line.
 #[derive(Default)]
 struct Line {
-    member: std::sync::OnceLock<String>,
+    member: OnceLock<String>,
     is_narrow: AtomicBool,
-    /// Each direction has one queue, in which the connections take turns.
-    queues: [Mutex<()>; 2],
+    /// Each direction has one queue for all connections. This is when it will be empty.
+    queues: [Mutex<Option<Instant>>; 2],
 }
 
 impl Line {
@@ -48,15 +48,30 @@ impl Line {
         mut to: impl AsyncWrite + Unpin,
         queue: Option<usize>,
     ) -> std::io::Result<()> {
-        let mut burst = vec![0; 64 << 10];
-        while let len @ 1.. = from.read(&mut burst).await? {
-            if let Some(queue) = queue.filter(|_| self.is_narrow.load(Relaxed)) {
-                let _turn = self.queues[queue].lock().await;
-                tokio::time::sleep(Duration::from_secs(len as u64) / BYTES_A_SECOND).await;
+        let (queued, mut waiting) = tokio::sync::mpsc::unbounded_channel();
+        let read = async move {
+            let mut packet = [0; 1_400];
+            while let len @ 1.. = from.read(&mut packet).await? {
+                _ = queued.send((self.arrival(queue, len), packet[..len].to_vec()));
             }
-            to.write_all(&burst[..len]).await?;
-        }
-        to.shutdown().await
+            Ok(())
+        };
+        let write = async {
+            while let Some((arrival, packet)) = waiting.recv().await {
+                tokio::time::sleep_until(arrival).await;
+                to.write_all(&packet).await?;
+            }
+            to.shutdown().await
+        };
+        tokio::try_join!(read, write).map(drop)
+    }
+
+    fn arrival(&self, queue: Option<usize>, bytes: usize) -> Instant {
+        let now = Instant::now();
+        let Some(queue) = queue.filter(|_| self.is_narrow.load(Relaxed)) else { return now };
+        let mut free_at = self.queues[queue].lock().unwrap();
+        let begins = free_at.map_or(now, |free_at| free_at.max(now));
+        *free_at.insert(begins + Duration::from_secs(bytes as u64) / BYTES_A_SECOND)
     }
 }
 
@@ -103,7 +118,10 @@ async fn a_member_on_a_full_line_keeps_one_link_and_replaces_it_when_it_ends() {
         if behind < Some(10) {
             let noise = Vec::from_iter(std::iter::repeat_with(|| fastrand::u8(..)).take(20_000));
             written += 1;
-            slow.transact(&id(&format!("logs/{written}")), |tx| tx.put("x", noise)).await.unwrap();
+            slow.transact(&id(&format!("logs/{written}")), |tx| tx.put("x", noise))
+                .await
+                .unwrap()
+                .into_value();
         }
         neighbours(&slow).await == ["hub"]
     })

@@ -186,7 +186,7 @@ impl<D: Document> Docs<D> {
 
     /// Records that the store has taken events of a document.
     pub(crate) fn handle_durable(&mut self, id: &DocId) {
-        if self.cache.arriving.remove(id) {
+        if !D::IS_CLIENT_ONLY && self.cache.arriving.remove(id) {
             self.cache.early.push_back(id.clone());
         }
     }
@@ -195,7 +195,9 @@ impl<D: Document> Docs<D> {
     pub(crate) fn purge_queues(&mut self) {
         self.cache.eviction_queue.retain(|doc| self.here.contains_key(doc));
         self.cache.early.retain(|doc| self.here.contains_key(doc));
-        self.cache.arriving.retain(|doc| self.here.contains_key(doc));
+        if !D::IS_CLIENT_ONLY {
+            self.cache.arriving.retain(|doc| self.here.contains_key(doc));
+        }
     }
 
     /// At once if an index is incomplete, and otherwise when the pinned document may be evicted.

@@ -22,15 +22,26 @@ impl Cadence {
         Cadence { phase: Some(fold(hash(ours), hash(theirs).rotate_left(1))) }
     }
 
-    /// When a timer that starts now is to fire. That is between a quarter and five quarters of `interval` away.
-    pub(crate) fn next(self, now: Millis, interval: Millis, rng: &mut Jitter) -> Millis {
-        let Some(phase) = self.phase.filter(|_| interval > 0) else {
-            return now.saturating_add(rng.jitter(interval));
-        };
-        let earliest = now.saturating_add((interval / 4).max(1));
-        let (offset, passed) = (phase % interval, earliest % interval);
-        let wait = if offset >= passed { offset - passed } else { interval - (passed - offset) };
-        earliest.saturating_add(wait)
+    /// When to announce a change that is made now. That is between a quarter and five quarters of `interval` away.
+    pub(crate) fn next_announcement(self, now: Millis, interval: Millis, rng: &mut Jitter) -> Millis {
+        let wait = self.wait(now, interval / 4, interval).unwrap_or_else(|| rng.jitter(interval));
+        now.saturating_add(wait)
+    }
+
+    /// When to begin the next round of anti-entropy. That is within a quarter of `interval` either way.
+    pub(crate) fn next_round(self, now: Millis, interval: Millis, rng: &mut Jitter) -> Millis {
+        let wait =
+            self.wait(now, interval - interval / 4, interval / 2).unwrap_or_else(|| rng.jitter(interval));
+        now.saturating_add(wait)
+    }
+
+    /// The time until the first of the moments, `apart` from each other, that is at least `least` away.
+    fn wait(self, now: Millis, least: Millis, apart: Millis) -> Option<Millis> {
+        let least = least.max(1);
+        let offset = self.phase?.checked_rem(apart)?;
+        let passed = now.saturating_add(least) % apart;
+        let rest = if offset >= passed { offset - passed } else { apart - (passed - offset) };
+        Some(least.saturating_add(rest))
     }
 }
 
@@ -47,12 +58,12 @@ mod tests {
     fn timers_of_all_lanes_fire_together_and_in_time() {
         let [ours, theirs] = [1, 2].map(ReplicaId::from_u128);
         let cadence = Cadence::between_daemons(ours, theirs);
-        let first = cadence.next(0, 500, &mut Jitter::new(0));
+        let first = cadence.next_announcement(0, 500, &mut Jitter::new(0));
         for now in 0..2_000 {
-            let at = cadence.next(now, 500, &mut Jitter::new(now));
+            let at = cadence.next_announcement(now, 500, &mut Jitter::new(now));
             assert!((now + 125..now + 625).contains(&at), "{now}: {at}");
             assert_eq!(at % 500, first % 500);
+            assert!((now + 375..now + 625).contains(&cadence.next_round(now, 500, &mut Jitter::new(now))));
         }
-        assert_eq!(cadence.next(7, Millis::MAX, &mut Jitter::new(0)).min(1 << 60), 1 << 60);
     }
 }

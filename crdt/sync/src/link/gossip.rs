@@ -122,7 +122,7 @@ impl Link {
     }
 
     /// Schedules our Have in reply to the peer's.
-    pub(crate) fn reply_to_have(
+    pub(crate) fn reply_to_have<D: Document>(
         &mut self,
         now: Millis,
         have: Reported<'_>,
@@ -131,8 +131,12 @@ impl Link {
     ) {
         // A peer that is in sync and only announces these authors does not wait for the reply, because it would push nothing.
         let is_in_sync = self.docs.is_in_sync(&config.interest, self.scope.interest());
-        if is_in_sync && self.is_lazy_for(have.version) && self.is_between_daemons(config) {
-            let at = self.cadence.next(now, config.have_interval, rng);
+        if !D::IS_CLIENT_ONLY
+            && is_in_sync
+            && self.is_lazy_for(have.version)
+            && self.is_between_daemons(config)
+        {
+            let at = self.cadence.next_announcement(now, config.have_interval, rng);
             self.announcements.push_delayed(at, have.doc);
         } else {
             self.announcements.push(have.doc);

@@ -153,8 +153,7 @@ impl World {
 
     /// The links that either end pings while they are idle.
     fn watched(&self) -> SortedSet<LinkId> {
-        let seeds = self.wires.iter().filter(|(_, wire)| wire.origin == Origin::Seed).map(|(link, _)| *link);
-        seeds.chain(self.members.iter().flat_map(|member| member.watched_links().0)).collect()
+        self.members.iter().flat_map(|member| member.watched_links().0).collect()
     }
 
     /// `sides` are sets of members that can all reach each other.

@@ -228,7 +228,8 @@ impl<D: Document> Node<D> {
             Err(_) => return Ok(()),
         };
         // Nobody here has asked for the documents of a first sync, so they need not fill the cache.
-        let is_import = version.is_empty()
+        let is_import = !D::IS_CLIENT_ONLY
+            && version.is_empty()
             && self.config.cache_bytes < usize::MAX
             && link.is_between_daemons(&self.config)
             && !link.docs.is_in_sync(&self.config.interest, link.scope.interest());

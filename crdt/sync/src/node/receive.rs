@@ -182,10 +182,14 @@ impl<D: Document> Node<D> {
         }
         let (peer, capabilities, theirs) = link.admit_hello(hello, self.config.id)?;
         link.queue.set_priority(self.priority.clone());
-        if self.config.role == Role::Daemon && peer.role == Role::Daemon {
+        if !D::IS_CLIENT_ONLY && self.config.role == Role::Daemon && peer.role == Role::Daemon {
             link.cadence = Cadence::between_daemons(self.config.id, peer.id);
         }
-        link.digests.start_round(link.cadence.next(now, self.config.anti_entropy_interval, &mut self.rng));
+        link.digests.start_round(link.cadence.next_round(
+            now,
+            self.config.anti_entropy_interval,
+            &mut self.rng,
+        ));
         self.presences.renew_all(now, &mut self.links, &self.config);
         self.docs.index_prefixes_for(&theirs);
         self.links.set_interest(id, theirs);
@@ -254,7 +258,7 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(index)?;
         let theirs = link.wire.decode_version(entries)?;
-        if link.is_too_far_ahead(&doc, &theirs, &self.config) {
+        if !D::IS_CLIENT_ONLY && link.is_too_far_ahead(&doc, &theirs, &self.config) {
             return Ok(());
         }
         // A peer that is still waiting for a tombstone announces it without events.
@@ -304,7 +308,7 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let ours = &self.config.interest;
         if link.record_entries(have, kind, &self.docs, ours)? {
-            link.reply_to_have(now, have, &self.config, &mut self.rng);
+            link.reply_to_have::<D>(now, have, &self.config, &mut self.rng);
         }
         let is_first = !link.docs.entry(have.doc).has_version();
         link.follow_up_have(now, have.doc, self.docs.version(have.doc), ours, self.plumtree.graft_timeout());
@@ -467,7 +471,7 @@ impl<D: Document> Node<D> {
                 if link.handle_digest(now, &digest, docs, config, outputs) {
                     progress.acknowledge_equal(now, link, digest.hash, docs, config, outputs);
                 }
-                if link.is_between_daemons(config) && link.digests.are_equal() {
+                if !D::IS_CLIENT_ONLY && link.is_between_daemons(config) && link.digests.are_equal() {
                     progress.compact_equal(link, docs, config, outputs);
                 }
                 progress.announce_unconfirmed(link, docs, config, outputs);

@@ -174,7 +174,7 @@ impl<D: Document> Node<D> {
             self.outputs.extend(link.scope.hide(id, doc));
             return Ok(());
         }
-        let announce_at = link.cadence.next(now, self.config.have_interval, &mut self.rng);
+        let announce_at = link.cadence.next_announcement(now, self.config.have_interval, &mut self.rng);
         let was_sending = link.transfers.is_sending();
         let staged = link.stage_delta(doc, announce_at, self.config.role, &mut self.docs, &mut self.outputs);
         let Some(result) = staged else { return Ok(()) };

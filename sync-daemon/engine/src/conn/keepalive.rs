@@ -12,10 +12,10 @@ pub(super) const PING_EVERY: Duration = Duration::from_secs(15);
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 pub(super) const DEAD_AFTER: Duration = PING_EVERY.saturating_add(ANSWER_WITHIN);
 
-/// The silence after which a member of a mesh pings a link that it watches. It must get two such links for the price of
-/// one usual link and a half. Like the next value, this is a little less than a multiple of the time between looks.
+/// The silence after which a member of a mesh pings a link that it watches. That is later than usual, because a member
+/// is at the end of two such links. Like the next value, this is a little less than a multiple of the time between looks.
 const WATCHED_EVERY: Duration = Duration::from_secs(28);
-/// The same for a spare link on which something has happened. It is longer, so that a peer which watches the link goes first.
+/// The same for a spare link that is suspected, or that the peer watches. It is longer, so that the peer goes first.
 const CHECK_AFTER: Duration = Duration::from_secs(33);
 /// The same for any other spare link. Many routers forget a connection after four minutes.
 const SPARE_EVERY: Duration = Duration::from_secs(225);
@@ -92,7 +92,9 @@ impl Keepalive {
             Duty::Usual => self.ping_as_usual(wire),
             _ if wire.unanswered_for().is_some() => {}
             Duty::Watched if silence >= WATCHED_EVERY => wire.ping(),
-            Duty::Spare if silence >= CHECK_AFTER && wire.expects_life() => wire.check_life(),
+            Duty::Spare if silence >= CHECK_AFTER && (wire.expects_life() || wire.is_suspected()) => {
+                wire.check_life()
+            }
             Duty::Spare if silence >= SPARE_EVERY => wire.check_life(),
             Duty::Watched | Duty::Spare => {}
         }

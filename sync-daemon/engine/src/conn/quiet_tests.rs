@@ -133,10 +133,10 @@ async fn both_sides_notice_a_silent_failure_in_time_if_either_watches_the_link()
 
 #[tokio::test(start_paused = true)]
 async fn a_spare_link_that_has_failed_ends_once_it_is_needed_or_suspected() {
-    let send: fn(&Side) = |side| side.send(0, Haste::Prompt);
+    let edit: fn(&Side) = |side| side.wire.probe(side.wire.meter().next_probe());
     let suspect: fn(&Side) = |side| side.wire.suspect();
     let wait: fn(&Side) = |_| ();
-    for (cause, most_seconds) in [(send, 40), (suspect, 10), (wait, 270)] {
+    for (cause, most_seconds) in [(edit, 40), (suspect, 10), (wait, 270)] {
         let (line, [side, _other]) = link([Duty::Spare; 2]).await;
         sleep(Duration::from_secs(122)).await;
         let cut_at = line.cut();

@@ -76,7 +76,7 @@ pub(crate) struct Directory {
     siblings: Vec<String>,
     /// The replica ids of the neighbours that have left on purpose since the last refresh.
     parted: Vec<String>,
-    /// The same for the neighbours whose links have broken.
+    /// The same for the neighbours that have fallen silent.
     lost: Vec<String>,
     failures: Vec<Failure>,
     /// The replica ids to which a path of links leads, including this daemon's own.
@@ -155,11 +155,16 @@ impl Directory {
         let Some(contact) = self.contacts.remove(&link) else { return };
         if has_parted {
             self.parted.push(contact.daemon.replica);
-        } else if self.is_mesh {
-            self.lost.push(contact.daemon.replica);
-        } else if contact.author == Author::Nobody {
+        } else if contact.author == Author::Nobody && !self.is_mesh {
             // A configured peer that stops closes its other link a moment later, and must not become a member meanwhile.
             self.contacts.retain(|_, other| other.daemon.replica != contact.daemon.replica);
+        }
+    }
+
+    /// Takes note that a link is ending because its daemon has stopped answering.
+    pub(super) fn handle_silence(&mut self, link: LinkId) {
+        if let Some(contact) = self.contacts.get(&link).filter(|_| self.is_mesh) {
+            self.lost.push(contact.daemon.replica.clone());
         }
     }
 

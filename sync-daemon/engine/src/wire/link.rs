@@ -180,7 +180,6 @@ impl Wire {
             return self.close(CloseCode::Policy, Refusal::expired(&self.granted).reason());
         }
         self.meter.sent(1, message);
-        self.expect_life();
         scratch.clear();
         // The table of members crosses a link before its speed is known, and shrinks to a quarter.
         let is_long_text = last >= LAST_PART && message.len() >= MIN_PART_BYTES;

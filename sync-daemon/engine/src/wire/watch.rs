@@ -14,12 +14,12 @@ use super::Wire;
 /// The part that a link plays in noticing a silent failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Duty {
-    /// It is pinged at the usual interval, as is every link outside a mesh, and the link to a configured peer.
+    /// It is pinged at the usual interval, as is every link outside a mesh.
     #[default]
     Usual,
-    /// A member without a link to a configured peer watches this one instead.
+    /// It leads to a seed, or else to the next member on the first ring.
     Watched,
-    /// It is pinged only after something has happened on it, and otherwise every few minutes.
+    /// It is pinged every few minutes. Any edit is followed by a probe, which must be answered as on other links.
     Spare,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Watch {
     /// The first ping since the peer was last heard.
     pinged: Option<Mark>,
     suspected: Option<Mark>,
-    /// Whether nothing has happened since this side last checked a spare link.
+    /// Whether the peer has proved not to watch the link: this side has had to ping it, and it has not pinged since.
     is_checked: bool,
     /// Whether the link has been silent for longer than a watched one ever is.
     is_dormant: bool,
@@ -76,7 +76,7 @@ impl Wire {
         self.still(pinged).map(|mark| mark.at.elapsed())
     }
 
-    /// Records a reason to check the link once it is quiet: a message was sent, or the peer shows that it watches the link.
+    /// Records that the peer watches the link, so that its pings will be missed.
     pub(crate) fn expect_life(&self) {
         self.watch().is_checked = false;
     }
@@ -95,7 +95,6 @@ impl Wire {
     pub(crate) fn suspect(&self) {
         let mut watch = self.watch();
         watch.suspected = Some(self.mark());
-        watch.is_checked = false;
         let is_dormant = watch.is_dormant;
         drop(watch);
         if is_dormant {

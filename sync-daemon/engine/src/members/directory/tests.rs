@@ -440,6 +440,20 @@ fn a_short_link_that_adds_no_path_changes_no_table() {
     assert_eq!(cursors(&world), before);
 }
 
+/// The other neighbours of the silent member check their links only when their table changes.
+#[test]
+fn a_short_link_that_falls_silent_changes_every_table() {
+    let mut world = World::joined(0, 20);
+    world.link(3, 17);
+    world.settle();
+    let before = Vec::from_iter((0..20).map(|site| world.directory(site).cursor()));
+    let link = LinkId(world.next_link);
+    world.change(3, |directory, _| directory.handle_silence(link));
+    world.cut(link);
+    world.settle();
+    assert!((0..20).all(|site| world.directory(site).cursor() > before[site]));
+}
+
 #[test]
 fn a_limited_site_drops_a_hub_that_nobody_else_remembers() {
     let mut world = World::new(0);

@@ -28,7 +28,7 @@ impl Duties {
         }
     }
 
-    /// `spare` are the links that the mesh needs no watch on, and `watched` those that it does beside its seeds.
+    /// A link that is neither `watched` nor `spare` leads to a daemon outside the mesh.
     pub(super) fn assign(&mut self, neighbours: &[Neighbour], watched: &[LinkId], spare: &[LinkId]) {
         self.cut_while_quiet.retain(|_, at| at.elapsed() < WATCHED_FOR);
         for neighbour in neighbours {
