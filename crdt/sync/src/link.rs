@@ -54,6 +54,7 @@ use crate::link::gossip::announce::Announcements;
 use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
 use crate::link::gossip::race::Race;
 use crate::link::gossip::requests::Requests;
+use crate::link::gossip::standby::Standby;
 use crate::link::gossip::tree::LinkTree;
 use crate::link::handshake::Handshake;
 use crate::link::peer_docs::PeerDocs;
@@ -100,6 +101,7 @@ pub(crate) struct Link {
     pub(crate) announcements: Announcements,
     pub(crate) requests: Requests,
     pub(crate) race: Race,
+    standby: Standby,
     pub(crate) summaries: Summaries,
 
     // Anti-entropy.

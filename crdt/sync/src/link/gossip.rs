@@ -9,6 +9,7 @@ mod push;
 pub(crate) mod race;
 pub(crate) mod requests;
 mod sources;
+pub(crate) mod standby;
 pub(crate) mod tree;
 
 use crdt_core::{ReplicaId, Span, VersionVector};
@@ -25,8 +26,6 @@ use crate::{Config, DocId, Document, Interest, Kind, MAX_FRAME_ENTRIES, MAX_VERS
 
 /// A peer that lacks at most this many events of a document is served like one that is up to date.
 const NEARLY_CAUGHT_UP: u64 = 32;
-/// How many documents of a first sync a link may await that another link is to bring.
-const MAX_AWAITED_IN_STANDBY: usize = 256;
 
 impl Link {
     /// Announces a document. `is_owed_ack` says whether the peer's edits of it are still to be acknowledged.
@@ -74,15 +73,6 @@ impl Link {
     /// skipped. The next digest finds them again.
     pub(crate) fn has_room_for(&self, doc: &DocId, config: &Config) -> bool {
         self.docs.charged_entries() <= max_charged_entries(config) / 4 * 3 || self.docs.contains(doc)
-    }
-
-    /// Whether to ignore a Have, because the link stands by in a first sync and is far ahead of the one that delivers. Each
-    /// awaited document takes memory. Without our reply the peer announces fewer, and the next digest finds any that are missed.
-    pub(crate) fn is_too_far_ahead(&self, doc: &DocId, theirs: &VersionVector, config: &Config) -> bool {
-        self.requests.awaited() >= MAX_AWAITED_IN_STANDBY
-            && !self.docs.contains(doc)
-            && !self.docs.is_in_sync(&config.interest, self.scope.interest())
-            && self.is_lazy_for(theirs)
     }
 
     /// Whether a version has authors, and the peer is to push none of them.

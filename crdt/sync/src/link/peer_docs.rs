@@ -14,7 +14,7 @@ use crate::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
 
 /// How many compacted documents are remembered that a daemon has not acknowledged, as is true of all that it has sent.
 /// Forgetting one costs at most another exchange of its versions.
-const MAX_UNDURABLE: usize = 4096;
+const MAX_UNDURABLE: usize = 2048;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocs {

@@ -17,7 +17,7 @@ use crate::docs::pending::Buffered;
 use crate::docs::slot::ApplyResult;
 use crate::docs::tombstone::is_common;
 use crate::link::withholding::Verdict;
-use crate::link::{Capabilities, Fault};
+use crate::link::{Capabilities, Fault, Link};
 use crate::node::Node;
 use crate::{DocId, Document, Kind, LinkId, MAX_LOCAL_WRITERS, Millis, OpenError, Output, Role};
 
@@ -439,8 +439,14 @@ impl<D: Document> Node<D> {
             return;
         }
         let Some(slot) = self.docs.get(id) else { return };
+        let is_backlog =
+            !D::IS_CLIENT_ONLY && from.and_then(|from| self.links.get(&from)).is_some_and(Link::awaits_many);
         self.links.for_each_wanting(id, from, |link| {
-            self.progress.record_change(now, link, id, slot.version(), new_spans, &self.config.interest);
+            if is_backlog && link.leaves_to_digest(id, &self.config.interest) {
+                link.pauses.record_change(now);
+            } else {
+                self.progress.record_change(now, link, id, slot.version(), new_spans, &self.config.interest);
+            }
         });
         self.already_dirty = Some((id.clone(), from));
     }

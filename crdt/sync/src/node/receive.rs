@@ -255,10 +255,10 @@ impl<D: Document> Node<D> {
         entries: &[Entry],
         ages: &[u64],
     ) -> Result<(), Fault> {
-        let Some(link) = self.links.get(&id) else { return Ok(()) };
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(index)?;
         let theirs = link.wire.decode_version(entries)?;
-        if !D::IS_CLIENT_ONLY && link.is_too_far_ahead(&doc, &theirs, &self.config) {
+        if !D::IS_CLIENT_ONLY && link.ignore_if_far_ahead(&doc, &theirs, &self.config.interest) {
             return Ok(());
         }
         // A peer that is still waiting for a tombstone announces it without events.

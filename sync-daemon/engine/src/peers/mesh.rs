@@ -261,7 +261,9 @@ impl Driver {
             }
             match (std::mem::replace(&mut told, line), line) {
                 (before, _) if before == line => continue,
-                (_, Line::Slow) => tracing::info!("the line is slow, so this member keeps to one link"),
+                (_, Line::Slow) => tracing::info!(
+                    "this member keeps to one link, because of a slow line or a large first sync"
+                ),
                 (Line::Slow, _) => tracing::info!("this member no longer keeps to one link"),
                 _ => {}
             }

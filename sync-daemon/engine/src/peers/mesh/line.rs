@@ -5,6 +5,8 @@
 //!
 //! Setting up a link takes a slow line several seconds. So a member lets its first link show what the line carries, and
 //! only then dials others. To compare that link with something, it times a bare TCP connection to them.
+//!
+//! During a large first sync, a member counts as slow on any line, because each further link would announce every document too.
 
 use std::time::Duration;
 
@@ -36,6 +38,10 @@ const PAUSE_IN_BACKLOG: (Duration, u32) = (Duration::from_millis(500), 3);
 /// The exchange goes on while the link carries this many bytes within such a time, but it holds up other links only so long.
 const BUSY_BYTES: u64 = 2 << 10;
 const UNTRIED_AT_MOST: Duration = Duration::from_secs(30);
+/// A first sync is large from this size on, for as long as it has this rate in bytes a second, and at most for this time.
+const LARGE_SYNC_BYTES: u64 = 256 << 10;
+const LARGE_SYNC_RATE: u64 = 32 << 10;
+const LARGE_SYNC_AT_MOST: Duration = Duration::from_secs(600);
 /// A link has stalled if it is silent for this long after a ping.
 const STALLED_AFTER: (Duration, u32) = (Duration::from_secs(5), 4);
 
@@ -131,7 +137,7 @@ impl Gauge {
         // A link that has stalled may take 45 seconds to end, and edits should find another way before that.
         if links.iter().any(|link| link.is_dialed() && has_stalled(link)) {
             Line::Fast
-        } else if self.slow_until.is_some() {
+        } else if self.slow_until.is_some() || self.is_untried && links.iter().any(brings_large_sync) {
             Line::Slow
         } else if self.is_untried {
             Line::Untried
@@ -145,7 +151,8 @@ impl Gauge {
         self.busy.take_if(|(_, before)| carried.since(*before) >= BUSY_BYTES);
         let (busy_at, _) = self.busy.get_or_insert((Instant::now(), carried));
         let is_busy = links.iter().any(|link| busy_at.elapsed() < allowance(PAUSE_IN_BACKLOG, link));
-        is_busy && links.iter().all(|link| link.wire().age() < UNTRIED_AT_MOST)
+        let is_young = links.iter().all(|link| link.wire().age() < UNTRIED_AT_MOST);
+        is_busy && (is_young || links.iter().any(brings_large_sync))
     }
 
     async fn test(&self, links: &[Neighbour], undialed: &[Target]) -> Finding {
@@ -175,6 +182,11 @@ impl Gauge {
         }
         false
     }
+}
+
+fn brings_large_sync(link: &Neighbour) -> bool {
+    let (bytes, age) = (link.wire().bytes_in(), link.wire().age());
+    age < LARGE_SYNC_AT_MOST && bytes >= LARGE_SYNC_BYTES.max(age.as_secs() * LARGE_SYNC_RATE)
 }
 
 fn late_after(round_trip: Duration) -> Duration {
