@@ -15,7 +15,7 @@ use crate::{Config, DocId, Document, Interest, LinkId, Millis, Output, Role};
 
 /// A daemon may have any number of documents in common with each of its peers. So a link between daemons resets its
 /// dictionary sooner than others, and sooner compacts the states that are cheap to restore.
-const NAMES_FOR_DAEMON: usize = 1024;
+const NAMES_FOR_DAEMON: usize = 2048;
 const STATES_FOR_DAEMON: usize = 128;
 /// The next Ack for a compacted document lists all its writers, which is cheap up to this number.
 const FEW_WRITERS: usize = 16;

@@ -42,6 +42,8 @@ const UNTRIED_AT_MOST: Duration = Duration::from_secs(30);
 const LARGE_SYNC_BYTES: u64 = 256 << 10;
 const LARGE_SYNC_RATE: u64 = 32 << 10;
 const LARGE_SYNC_AT_MOST: Duration = Duration::from_secs(600);
+/// It pauses whenever the disk of either side falls behind.
+const PAUSE_IN_LARGE_SYNC: Duration = Duration::from_secs(3);
 /// A link has stalled if it is silent for this long after a ping.
 const STALLED_AFTER: (Duration, u32) = (Duration::from_secs(5), 4);
 
@@ -150,9 +152,11 @@ impl Gauge {
         let carried = Carried::by(links);
         self.busy.take_if(|(_, before)| carried.since(*before) >= BUSY_BYTES);
         let (busy_at, _) = self.busy.get_or_insert((Instant::now(), carried));
+        if links.iter().any(brings_large_sync) {
+            return busy_at.elapsed() < PAUSE_IN_LARGE_SYNC;
+        }
         let is_busy = links.iter().any(|link| busy_at.elapsed() < allowance(PAUSE_IN_BACKLOG, link));
-        let is_young = links.iter().all(|link| link.wire().age() < UNTRIED_AT_MOST);
-        is_busy && (is_young || links.iter().any(brings_large_sync))
+        is_busy && links.iter().all(|link| link.wire().age() < UNTRIED_AT_MOST)
     }
 
     async fn test(&self, links: &[Neighbour], undialed: &[Target]) -> Finding {
