@@ -16,7 +16,7 @@ from waiting import wait_until
 
 WRITES_A_SECOND = 5
 # The first writes of each site take every link, until its tree has formed.
-WARM_UP = range(0, 90)
+WARM_UP = range(90)
 COUNTED = range(90, 240)
 TIMED = range(240, 290)
 FIRST_SYNC_SITES = 6

@@ -7,6 +7,7 @@ mod exchange;
 mod line;
 mod outdated;
 mod search;
+mod stall;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

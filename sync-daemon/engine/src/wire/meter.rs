@@ -191,6 +191,11 @@ impl Meter {
         }
     }
 
+    pub(crate) fn awaits_answer(&self) -> bool {
+        let probes = self.probes();
+        probes.answered < probes.sent
+    }
+
     pub(crate) fn is_answered(&self, probe: u64) -> bool {
         self.probes().answered >= probe
     }

@@ -107,6 +107,11 @@ impl Throttle {
         self.state().window.round_trip()
     }
 
+    /// How long the latest answer to one of the window's pings has taken.
+    pub(crate) fn last_delay(&self) -> Duration {
+        self.state().window.last_delay()
+    }
+
     /// Counts a message that was sent at this pace. Returns whether a ping must follow it.
     pub(super) fn charge(&self, bytes: usize, pace: Pace) -> bool {
         let mut state = self.state();

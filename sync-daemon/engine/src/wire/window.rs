@@ -113,6 +113,10 @@ impl Window {
         self.round_trip.unwrap_or_default()
     }
 
+    pub(super) fn last_delay(&self) -> Duration {
+        self.last_delay
+    }
+
     pub(super) fn fragment_bytes(&self) -> usize {
         self.bytes / PARTS
     }

@@ -448,7 +448,10 @@ fn a_short_link_that_falls_silent_changes_every_table() {
     world.settle();
     let before = Vec::from_iter((0..20).map(|site| world.directory(site).cursor()));
     let link = LinkId(world.next_link);
-    world.change(3, |directory, _| directory.handle_silence(link));
+    world.change(3, |directory, now| {
+        directory.handle_silence(link);
+        directory.handle_link_down(now, link, false);
+    });
     world.cut(link);
     world.settle();
     assert!((0..20).all(|site| world.directory(site).cursor() > before[site]));

@@ -10,10 +10,13 @@
 
 use std::time::Duration;
 
+use crdt::internal::sorted::SortedMap;
+use crdt::sync::LinkId;
 use crdt::sync::internal::mesh::Line;
 use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::stall::Stall;
 use crate::dial::Dialer;
 use crate::neighbours::Neighbour;
 use crate::net::address::Target;
@@ -27,8 +30,8 @@ const QUEUE_TIME: Duration = Duration::from_millis(400);
 const LONGEST_ROUND_TRIP: Duration = Duration::from_millis(700);
 /// A timer that is later than this shows that the machine is busy, which delays the answers too.
 const TIMER_SLACK: Duration = Duration::from_millis(100);
-/// How many tests in a row must find the line full.
-const TESTS_TO_JUDGE: u8 = 2;
+/// How many more tests must find the line full than find room on it.
+const TESTS_TO_JUDGE: u8 = 3;
 /// A line that carries more bytes a second than this, about 1 Mbit/s, is not slow.
 const SLOW_RATE: f64 = (128 << 10) as f64;
 /// For how long a line counts as slow after it was last found full. The time without a link does not count.
@@ -44,8 +47,6 @@ const LARGE_SYNC_RATE: u64 = 32 << 10;
 const LARGE_SYNC_AT_MOST: Duration = Duration::from_secs(600);
 /// It pauses whenever the disk of either side falls behind.
 const PAUSE_IN_LARGE_SYNC: Duration = Duration::from_secs(3);
-/// A link has stalled if it is silent for this long after a ping.
-const STALLED_AFTER: (Duration, u32) = (Duration::from_secs(5), 4);
 
 /// The bytes that some links have carried.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +76,18 @@ enum Finding {
     Full,
     /// It carries more than a slow line can.
     Wide,
+    /// Some member has answered in time.
+    Room,
+    /// The test has to be repeated.
     Nothing,
+}
+
+/// The last ping of a test on one link.
+#[derive(Clone, Copy, Debug)]
+struct Ping {
+    number: u64,
+    /// Whether it is from an earlier test.
+    is_overdue: bool,
 }
 
 /// Watches the line. It sends nothing while the links are idle.
@@ -84,6 +96,8 @@ pub(super) struct Gauge {
     /// The bytes that the links have carried since the last test.
     untested: u64,
     full_tests: u8,
+    pings: SortedMap<LinkId, Ping>,
+    stall: Stall,
     is_untried: bool,
     /// While the line is untried: when it was last seen to be busy, and what it had carried by then.
     busy: Option<(Instant, Carried)>,
@@ -92,7 +106,16 @@ pub(super) struct Gauge {
 
 impl Gauge {
     pub(super) fn new(dialer: Dialer) -> Self {
-        Gauge { dialer, untested: 0, full_tests: 0, is_untried: true, busy: None, slow_until: None }
+        Gauge {
+            dialer,
+            untested: 0,
+            full_tests: 0,
+            pings: SortedMap::new(),
+            stall: Stall::default(),
+            is_untried: true,
+            busy: None,
+            slow_until: None,
+        }
     }
 
     /// Watches the `links` for a moment. `undialed` are the members that wait for the verdict to be dialed.
@@ -100,7 +123,7 @@ impl Gauge {
         // A single link cannot show whose line is full. It can confirm that of a member which keeps to one link.
         let is_telling = links.len() + undialed.len() > 1 || self.slow_until.is_some();
         let is_test_due = self.untested >= TEST_AFTER_BYTES || self.full_tests > 0;
-        if is_test_due && is_telling {
+        if is_test_due && is_telling && !links.is_empty() {
             let finding = self.test(links, undialed).await;
             self.record(finding);
         } else {
@@ -114,13 +137,19 @@ impl Gauge {
 
     fn record(&mut self, finding: Finding) {
         self.untested = 0;
-        self.full_tests = if finding == Finding::Full { self.full_tests + 1 } else { 0 };
+        match finding {
+            Finding::Full => self.full_tests += 1,
+            // The queue of a full line runs empty now and then.
+            Finding::Room => self.full_tests = self.full_tests.saturating_sub(1),
+            Finding::Wide => {
+                self.full_tests = 0;
+                self.slow_until = None;
+            }
+            Finding::Nothing => self.untested = TEST_AFTER_BYTES,
+        }
         if self.full_tests == TESTS_TO_JUDGE {
             self.full_tests = 0;
             self.slow_until = Some(Instant::now() + SLOW_FOR);
-        }
-        if finding == Finding::Wide {
-            self.slow_until = None;
         }
     }
 
@@ -136,10 +165,10 @@ impl Gauge {
         }
         self.slow_until.take_if(|until| *until <= now);
 
-        // A link that has stalled may take 45 seconds to end, and edits should find another way before that.
-        if links.iter().any(|link| link.is_dialed() && has_stalled(link)) {
+        let is_slow = self.slow_until.is_some() || self.is_untried && links.iter().any(brings_large_sync);
+        if self.stall.look(if is_slow { links } else { &[] }) {
             Line::Fast
-        } else if self.slow_until.is_some() || self.is_untried && links.iter().any(brings_large_sync) {
+        } else if is_slow {
             Line::Slow
         } else if self.is_untried {
             Line::Untried
@@ -159,28 +188,56 @@ impl Gauge {
         is_busy && links.iter().all(|link| link.wire().age() < UNTRIED_AT_MOST)
     }
 
-    async fn test(&self, links: &[Neighbour], undialed: &[Target]) -> Finding {
-        let Some(round_trip) = links.iter().map(Neighbour::round_trip).min() else { return Finding::Nothing };
+    async fn test(&mut self, links: &[Neighbour], undialed: &[Target]) -> Finding {
+        let Some(round_trip) = links.iter().map(Neighbour::round_trip).max() else { return Finding::Room };
+        let allowed = round_trip.min(LONGEST_ROUND_TRIP) + QUEUE_TIME;
         let began = Instant::now();
         let before = Carried::by(links);
-        let pings = join_all(links.iter().map(answers_late));
-        let connections = join_all(undialed.iter().map(|target| self.accepts_late(target, round_trip)));
-        let (linked, unlinked) = join(pings, connections).await;
+        self.ping_all(links);
+        let connections = join_all(undialed.iter().map(|target| self.accepts_late(target, allowed)));
+        let (are_late, ()) = join(connections, sleep(allowed)).await;
 
-        let rate = Carried::by(links).since(before) as f64 / began.elapsed().max(QUEUE_TIME).as_secs_f64();
+        let carried = Carried::by(links);
+        let rate = carried.since(before) as f64 / began.elapsed().as_secs_f64();
         if rate > SLOW_RATE {
             Finding::Wide
-        } else if linked.contains(&false) || unlinked.contains(&false) {
+        } else if began.elapsed() > allowed + TIMER_SLACK {
+            Finding::Nothing
+        } else if are_late.contains(&false) || links.iter().any(|link| self.has_answered(link)) {
+            Finding::Room
+        } else if carried.received == before.received {
+            // The line may as well be down.
             Finding::Nothing
         } else {
             Finding::Full
         }
     }
 
+    /// Pings each link again once it has answered. On a very slow line, more pings would fill the queue by themselves.
+    fn ping_all(&mut self, links: &[Neighbour]) {
+        let mut pings = SortedMap::new();
+        for link in links {
+            let earlier =
+                self.pings.get(&link.link()).filter(|ping| !link.wire().meter().is_answered(ping.number));
+            let ping = match earlier {
+                Some(ping) => Ping { is_overdue: true, ..*ping },
+                None => Ping { number: link.wire().ping_with_number(), is_overdue: false },
+            };
+            pings.insert(link.link(), ping);
+        }
+        self.pings = pings;
+    }
+
+    /// Whether a link has answered the ping of this test.
+    fn has_answered(&self, link: &Neighbour) -> bool {
+        let ping = self.pings.get(&link.link());
+        ping.is_some_and(|ping| !ping.is_overdue && link.wire().meter().is_answered(ping.number))
+    }
+
     /// Whether a member neither accepts nor refuses a TCP connection in time.
-    async fn accepts_late(&self, target: &Target, round_trip: Duration) -> bool {
+    async fn accepts_late(&self, target: &Target, allowed: Duration) -> bool {
         let connecting = self.dialer.open(target.name(), target.port(), false);
-        let Ok(result) = timeout(late_after(round_trip), connecting).await else { return true };
+        let Ok(result) = timeout(allowed, connecting).await else { return true };
         if let Ok(stream) = result {
             self.dialer.note_answer(stream.address);
         }
@@ -191,33 +248,6 @@ impl Gauge {
 fn brings_large_sync(link: &Neighbour) -> bool {
     let (bytes, age) = (link.wire().bytes_in(), link.wire().age());
     age < LARGE_SYNC_AT_MOST && bytes >= LARGE_SYNC_BYTES.max(age.as_secs() * LARGE_SYNC_RATE)
-}
-
-fn late_after(round_trip: Duration) -> Duration {
-    round_trip.min(LONGEST_ROUND_TRIP) + QUEUE_TIME
-}
-
-/// Whether a neighbour answers a ping, but late. One that never does is gone, which says nothing about the line.
-async fn answers_late(link: &Neighbour) -> bool {
-    let wire = link.wire();
-    let allowed = late_after(link.round_trip());
-    let began = Instant::now();
-    let ping = wire.ping_with_number();
-    sleep(allowed).await;
-    if wire.meter().is_answered(ping) || began.elapsed() > allowed + TIMER_SLACK {
-        return false;
-    }
-    while !wire.meter().is_answered(ping) {
-        if has_stalled(link) || link.has_ended() {
-            return false;
-        }
-        sleep(TIMER_SLACK).await;
-    }
-    true
-}
-
-fn has_stalled(link: &Neighbour) -> bool {
-    link.wire().unanswered_for().is_some_and(|time| time > allowance(STALLED_AFTER, link))
 }
 
 fn allowance((time, round_trips): (Duration, u32), link: &Neighbour) -> Duration {
