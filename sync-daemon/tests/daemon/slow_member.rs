@@ -31,7 +31,9 @@ impl Line {
         // The dialer's id is in the head of its request.
         let mut head = String::new();
         while from.read_line(&mut head).await? > 2 {}
-        let member = self.member.get().map_or("nobody", String::as_str);
+        // The member dials as it starts, before its id is known here.
+        until("the member's id", async || self.member.get().is_some()).await;
+        let member = self.member.get().unwrap().as_str();
         let [there, here] = match (head.contains(member), to_id == member) {
             (true, _) => [Some(0), Some(1)],
             (_, true) => [Some(1), Some(0)],

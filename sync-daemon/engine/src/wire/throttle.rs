@@ -107,9 +107,9 @@ impl Throttle {
         self.state().window.round_trip()
     }
 
-    /// How long the latest answer to one of the window's pings has taken.
-    pub(crate) fn last_delay(&self) -> Duration {
-        self.state().window.last_delay()
+    /// How long the answer to a ping will probably take.
+    pub(crate) fn expected_delay(&self) -> Duration {
+        self.state().window.expected_delay()
     }
 
     /// Counts a message that was sent at this pace. Returns whether a ping must follow it.

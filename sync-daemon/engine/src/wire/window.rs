@@ -113,8 +113,9 @@ impl Window {
         self.round_trip.unwrap_or_default()
     }
 
-    pub(super) fn last_delay(&self) -> Duration {
-        self.last_delay
+    /// The latest delay counts only while the link is still sending much.
+    pub(super) fn expected_delay(&self) -> Duration {
+        if self.awaits_answer() { self.last_delay } else { self.round_trip() }
     }
 
     pub(super) fn fragment_bytes(&self) -> usize {

@@ -54,7 +54,7 @@ impl Stall {
             return false;
         }
         // A full line is silent for as long as its queue takes, and for longer when it loses a packet.
-        let patience = PATIENCE + 3 * wire.throttle().last_delay();
+        let patience = PATIENCE + 3 * wire.throttle().expected_delay();
         let owed_since = *self.owed_since.get_or_insert_with(Instant::now);
         self.has_stalled |= owed_since.elapsed() > patience;
         self.has_stalled
