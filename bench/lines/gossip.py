@@ -17,8 +17,8 @@ from waiting import wait_until
 WRITES_A_SECOND = 5
 # The first writes of each site take every link, until its tree has formed.
 WARM_UP = range(90)
-COUNTED = range(90, 240)
-TIMED = range(240, 290)
+COUNTED = range(90, 190)
+TIMED = range(190, 220)
 FIRST_SYNC_SITES = 6
 FIRST_SYNC_DOCUMENTS = 200_000
 SMALL_CACHE_MB = 8

@@ -32,7 +32,9 @@ impl Line {
         let mut head = String::new();
         while from.read_line(&mut head).await? > 2 {}
         // The member dials as it starts, before its id is known here.
-        until("the member's id", async || self.member.get().is_some()).await;
+        while self.member.get().is_none() {
+            pause().await;
+        }
         let member = self.member.get().unwrap().as_str();
         let [there, here] = match (head.contains(member), to_id == member) {
             (true, _) => [Some(0), Some(1)],
