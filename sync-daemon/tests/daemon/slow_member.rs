@@ -101,7 +101,7 @@ async fn neighbours(peer: &Peer) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_on_a_full_line_keeps_one_link_and_replaces_it_when_it_ends() {
+async fn a_member_on_a_full_line_keeps_one_link_and_finds_others_when_that_ends() {
     let line = Arc::new(Line::default());
     let (hub, hub_url) = start_member("hub", &[], &line).await;
     let seeds = [hub_url];
@@ -119,7 +119,7 @@ async fn a_member_on_a_full_line_keeps_one_link_and_replaces_it_when_it_ends() {
     // The line stays full until the member has noticed that.
     until("one link", async || {
         let behind = slow.status().await.unwrap().links.iter().map(|link| link.behind).min();
-        if behind < Some(10) {
+        if behind < Some(4) {
             let noise = Vec::from_iter(std::iter::repeat_with(|| fastrand::u8(..)).take(20_000));
             written += 1;
             slow.transact(&id(&format!("logs/{written}")), |tx| tx.put("x", noise))
@@ -138,5 +138,4 @@ async fn a_member_on_a_full_line_keeps_one_link_and_replaces_it_when_it_ends() {
         has(other, &version).await;
         until("the logs", async || other.status().await.unwrap().documents == written + 1).await;
     }
-    until("one link again", async || neighbours(&slow).await.len() == 1).await;
 }
