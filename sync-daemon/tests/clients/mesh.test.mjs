@@ -48,14 +48,20 @@ async function metrics(site) {
   return response.text()
 }
 
-/** Passes connections on to a daemon, and records what goes each way. */
+/** Passes connections on to a daemon, and records what goes each way, in all and for each connection. */
 async function wiretap(t, daemon) {
-  const tap = { sent: '', answered: '' }
+  const tap = { sent: '', answered: '', connections: [] }
   const server = net.createServer(client => {
     if (daemon.port === undefined) return client.destroy()
     const target = net.connect(daemon.port, '127.0.0.1')
+    const connection = { sent: '', answered: '' }
+    tap.connections.push(connection)
     for (const [from, to, side] of [[client, target, 'sent'], [target, client, 'answered']]) {
-      from.on('data', bytes => { tap[side] += bytes.toString('latin1') }).on('error', () => {}).on('close', () => to.destroy()).pipe(to)
+      from.on('data', bytes => {
+        tap[side] += bytes.toString('latin1')
+        connection[side] += bytes.toString('latin1')
+      })
+      from.on('error', () => {}).on('close', () => to.destroy()).pipe(to)
       defer(t, () => from.destroy())
     }
   })
@@ -369,9 +375,11 @@ describe('the token of a member', { concurrency: 3 }, () => {
     // The limited site needs more than the hub carries now, so it dials the other member.
     await hub.daemon.start([...hub.daemon.args, '--only', 'prices/'])
     await a.untilLists('hub', 'b!')
-    a.tap.answered = ''
     const limited = await create('limited', hub, LIMITED)
     await limited.until('is refused', async () => /cannot dial a .*token is limited/.test((await limited.status()).mesh_problems.join()))
-    assert.ok(!a.tap.answered.includes(tokenOf(a)))
+    // The restarted hub may dial this member too, and is shown the token.
+    const ofLimited = a.tap.connections.filter(({ sent }) => ![hub, b].some(member => sent.includes(tokenOf(member))))
+    assert.ok(ofLimited.some(({ sent }) => sent.includes(tokenOf(limited))))
+    assert.ok(ofLimited.every(({ answered }) => !answered.includes(tokenOf(a))))
   })
 })
