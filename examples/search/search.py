@@ -102,6 +102,19 @@ def store(db: sqlite3.Connection, name: str, content: str | None) -> None:
     db.execute("INSERT INTO words (rowid, text) VALUES (?, ?)", [added.lastrowid, text])
 
 
+def reindex_prefix(db: sqlite3.Connection, daemon: Daemon, prefix: str) -> None:
+    """Follows the deletion of a whole prefix, which may have been reused since."""
+    covered = "SELECT name FROM docs WHERE substr(name, 1, length(?1)) = ?1"
+    for (name,) in db.execute(covered, [prefix]).fetchall():
+        store(db, name, None)
+    after = ""
+    while after is not None:
+        page = json.loads(daemon.get("/v1/docs", prefix=prefix, after=after))
+        for doc in page["docs"]:
+            store(db, doc["name"], daemon.document(doc["name"]))
+        after = page["next"]
+
+
 def index_page(db: sqlite3.Connection, daemon: Daemon, prefix: str) -> None:
     """Waits for the next page of changes, and commits it together with its cursor."""
     saved = db.execute("SELECT cursor FROM progress WHERE prefix = ?", [prefix])
@@ -116,7 +129,11 @@ def index_page(db: sqlite3.Connection, daemon: Daemon, prefix: str) -> None:
                 db.execute(f"DELETE FROM {table}")
         for change in page["changes"]:
             name, is_deleted = change["doc"], change["change"] == "deleted"
-            store(db, name, None if is_deleted else daemon.document(name))
+            if change["kind"] == "prefix":
+                # The deleted prefix can be wider than the one that is indexed.
+                reindex_prefix(db, daemon, max(name, prefix, key=len))
+            else:
+                store(db, name, None if is_deleted else daemon.document(name))
         db.execute("REPLACE INTO progress VALUES (?, ?)", [prefix, page["cursor"]])
 
 

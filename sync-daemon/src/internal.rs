@@ -17,6 +17,7 @@ pub use {
     sync_daemon_services::internal::devices::{
         check_address as check_device_address, forget as forget_devices,
     },
+    sync_daemon_services::internal::prefixes::check_pattern,
     sync_daemon_services::internal::{backup, builtin, command, content},
     sync_daemon_store::internal::embedded::{Reclaimed, compact_store, renew_store_id},
     sync_daemon_store::internal::{backoff, lanes::lane, platform::free_address},

@@ -62,6 +62,7 @@ pub use sync_daemon_engine::internal::event::Event;
 pub use sync_daemon_engine::internal::members::RetireError;
 pub use sync_daemon_engine::internal::net::tls::Certificate;
 pub use sync_daemon_engine::internal::peers::ReconfigureError;
+pub use sync_daemon_engine::internal::prefixes::ExpiringPrefix;
 pub use sync_daemon_engine::internal::quota::{Quota, QuotaScope};
 pub use sync_daemon_engine::internal::status::{
     BusStatus, DeviceStatus, DocStatus, FleetStatus, LinkStatus, MemberStatus, PeerStatus, Phase, Progress,

@@ -29,6 +29,11 @@ pub struct PeerOptions {
     ///
     /// Clients that were away for longer still merge their edits. The peer needs a data directory or a database.
     pub retention: BTreeMap<String, Duration>,
+    /// Makes a daemon with a store [delete](crate::Peer::delete_prefix) each folder that nobody has written to for a period,
+    /// on all peers. The keys are patterns that end in `*/`, such as `readings/*/`, where `*` stands for the name of one folder.
+    ///
+    /// Only the time for which the daemon runs counts. While it is in sync with none of its configured peers, it deletes nothing.
+    pub expire: BTreeMap<String, Duration>,
     /// Which documents get periodic [versions](sync_daemon_services::internal::versions), and how many of those are kept.
     pub versions: VersionOptions,
     /// The URL at which others reach this daemon, such as `https://example.com/crdt` behind a proxy. The daemon

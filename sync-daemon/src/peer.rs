@@ -5,6 +5,7 @@ mod devices;
 mod documents;
 mod dropped;
 mod freeing;
+mod prefixes;
 mod services;
 mod start;
 mod stop;

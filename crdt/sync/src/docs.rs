@@ -24,6 +24,7 @@ use std::sync::Arc;
 use crdt_core::internal::sorted::{self, SortedMap};
 use crdt_core::{ReplicaId, VersionVector};
 
+use crate::deleted_prefixes::DeletedPrefixes;
 use crate::docs::cache::DocCache;
 use crate::docs::change_feed::ChangeFeed;
 use crate::docs::lookups::Lookups;
@@ -56,6 +57,7 @@ pub(crate) struct Docs<D> {
     /// The ids that take its place in documents whose earlier local edits were forgotten.
     renewed_authors: SortedMap<DocId, ReplicaId>,
     cache: DocCache,
+    deleted_prefixes: Arc<DeletedPrefixes>,
 
     /// All documents that have any content.
     index: Index,
@@ -81,6 +83,7 @@ impl<D: Document> Docs<D> {
             author: config.id,
             renewed_authors: SortedMap::new(),
             cache: DocCache::default(),
+            deleted_prefixes: Arc::default(),
             index: Index::default(),
             scoped: ScopedIndexes::default(),
             sketch: config.fleet.map(Sketch::new),

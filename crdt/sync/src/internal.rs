@@ -1,6 +1,8 @@
 //! What is public only for the other crates of this project. Any of it can change in any release.
 
 #[doc(no_inline)]
+pub use crate::deleted_prefixes;
+#[doc(no_inline)]
 pub use crate::docs::offload::checked::CheckedEdits;
 #[cfg(feature = "testkit")]
 #[doc(no_inline)]

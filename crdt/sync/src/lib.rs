@@ -14,6 +14,8 @@
 // The vocabulary.
 mod access;
 mod config;
+#[doc(hidden)]
+pub mod deleted_prefixes;
 mod doc_id;
 mod document;
 pub(crate) mod frame;

@@ -14,6 +14,7 @@ mod decisions;
 pub(crate) mod doc_index;
 pub(crate) mod gossip;
 pub(crate) mod handshake;
+pub(crate) mod leftovers;
 pub(crate) mod peer_doc;
 pub(crate) mod peer_docs;
 pub(crate) mod presence;
@@ -57,6 +58,7 @@ use crate::link::gossip::requests::Requests;
 use crate::link::gossip::standby::Standby;
 use crate::link::gossip::tree::LinkTree;
 use crate::link::handshake::Handshake;
+use crate::link::leftovers::Leftovers;
 use crate::link::peer_docs::PeerDocs;
 use crate::link::presence::LinkPresence;
 use crate::link::queries::LinkQueries;
@@ -112,6 +114,7 @@ pub(crate) struct Link {
     ranges: RangeExchange,
     pub(crate) differences: Differences,
     pub(crate) survey: Survey,
+    pub(crate) leftovers: Leftovers,
 
     // Acknowledgements.
     pub(crate) acks: LinkAcks,

@@ -13,6 +13,7 @@ mod forget;
 #[cfg(feature = "testkit")]
 pub(crate) mod model_check;
 mod peers;
+mod prefixes;
 mod receive;
 mod refusals;
 mod stuck;
@@ -93,6 +94,8 @@ pub struct Node<D> {
     offload: Offload<D>,
     deleted: RecentlyDeleted<D>,
     dropped: Dropped<D>,
+    /// The documents that are being loaded in order to be deleted, because a daemon has deleted their prefix.
+    noticed: SortedSet<DocId>,
     clock_skew: ClockSkew,
     /// The documents within the interest that are [not to be received](Self::ignore).
     ignored: SortedSet<DocId>,
@@ -145,6 +148,7 @@ impl<D: Document> Node<D> {
             offload: Offload::default(),
             deleted: RecentlyDeleted::default(),
             dropped: Dropped::default(),
+            noticed: SortedSet::new(),
             clock_skew: ClockSkew::default(),
             ignored: SortedSet::new(),
             priority: Arc::default(),

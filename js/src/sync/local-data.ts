@@ -1,6 +1,8 @@
 import { LocalFiles } from '../attachments/local.js'
 import { Backoff } from '../backoff.js'
+import { fromBase64 } from '../base64.js'
 import { isEqual } from '../equal.js'
+import { isGone } from '../generated/bindings.js'
 import { idOf } from '../generations.js'
 import { init } from '../init.js'
 import { Listeners } from '../listeners.js'
@@ -14,7 +16,7 @@ import {
   listEnded,
   type Account,
 } from '../storage/accounts.js'
-import { Catalogue } from '../storage/catalogue.js'
+import { Catalogue, recordsKey } from '../storage/catalogue.js'
 import { generationOf } from '../storage/note.js'
 import { isTolerable, LOGGED_OUT, Partition } from '../storage/partition.js'
 import type { Store } from '../storage/store.js'
@@ -244,6 +246,25 @@ export class LocalData {
     }
     await init()
     await this.copies.refreshStale()
+    // The next start tries again.
+    await this.#removeGone().catch(() => undefined)
+  }
+
+  /**
+   * Removes the tombstones that remain of deleted prefixes. That waits for a start, because a connection cannot take back what
+   * it has told the daemon.
+   */
+  async #removeGone(): Promise<void> {
+    const writes = []
+    for (const [name, { deletion, version }] of this.catalogue.entries) {
+      if (deletion === undefined || version !== undefined || !isGone(fromBase64(deletion))) continue
+      const isNeeded = this.catalogue.stale.has(name) || this.copies.wasOpened(name) || !this.states.isRemovable(name)
+      if (!isNeeded) writes.push({ name, added: [], removed: this.catalogue.keysOf(name) })
+    }
+    if (writes.length === 0) return
+    const keys = writes.flatMap(({ name, removed }) => removed.map((key) => [...recordsKey(name), key]))
+    await this.partition.write(keys.map((key) => ({ key })))
+    for (const written of writes) this.copies.announce(written)
   }
 
   /** Writes the documents in memory again, and finds out what else was unsent. */

@@ -85,6 +85,12 @@ pub fn with_reuse(tombstone: &[u8]) -> Result<Vec<u8>> {
     Ok(encode_version(&version))
 }
 
+/// Whether a tombstone stands for a document whose whole prefix was deleted.
+#[wasm_bindgen(js_name = isGone)]
+pub fn is_gone(tombstone: &[u8]) -> Result<bool> {
+    Ok(Deleted::is_gone(&decode_version(tombstone)?))
+}
+
 /// What a replica at this version lacks, if anything.
 #[wasm_bindgen(js_name = deltaAfter)]
 pub fn delta_after(doc: &RawDoc, version: &[u8]) -> Result<Option<Vec<u8>>> {

@@ -10,6 +10,7 @@ mod lanes;
 pub mod listing;
 pub mod loading;
 mod names;
+pub mod prefixes;
 mod reuse;
 mod rights;
 pub mod typed;
@@ -34,6 +35,7 @@ use crate::lane::driver::Driver;
 use crate::lane::names::Names;
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
+use crate::prefixes::KnownPrefixes;
 use crate::quota::Quotas;
 use crate::status::{self, Progress};
 use crate::store_handle::StoreHandle;
@@ -60,6 +62,7 @@ pub(crate) struct Parts {
     pub(crate) metrics: Metrics,
     pub(crate) events: Events,
     pub(crate) names: Arc<Names>,
+    pub(crate) prefixes: Arc<KnownPrefixes>,
     pub(crate) tasks: Tasks,
     /// The uploads of one file take turns at beginning a copy, so that they share it.
     pub(crate) upload_turns: [Mutex<()>; 16],

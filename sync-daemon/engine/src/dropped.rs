@@ -133,7 +133,8 @@ impl DroppedCopies {
         copies.sort_by_key(|copy| copy.dropped_ms);
         while let Some(copy) = copies.pop() {
             let Some(content) = self.read(name, &copy.id).await? else { continue };
-            if tombstone.covers(content.version()) {
+            // An app keeps no tombstones under a deleted prefix.
+            if tombstone.is_empty() || tombstone.covers(content.version()) {
                 let keys = self.keys(&record::prefix(name, &copy.id)).await?;
                 self.remove(&keys).await?;
                 self.changed.notify_one();

@@ -6,6 +6,6 @@ pub use crate::testing;
 #[doc(inline)]
 pub use crate::{
     access, attachments, authors, backend, conn, dial, documents, dropped, engine, event, lane, members,
-    metrics, monitor, neighbours, net, peers, quota, status, store_handle, streams, tasks, wire,
+    metrics, monitor, neighbours, net, peers, prefixes, quota, status, store_handle, streams, tasks, wire,
     write_concern,
 };

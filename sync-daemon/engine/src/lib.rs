@@ -43,6 +43,8 @@ pub mod net;
 #[cfg_attr(doc, doc(hidden))]
 pub mod peers;
 #[cfg_attr(doc, doc(hidden))]
+pub mod prefixes;
+#[cfg_attr(doc, doc(hidden))]
 pub mod quota;
 #[cfg_attr(doc, doc(hidden))]
 pub mod status;

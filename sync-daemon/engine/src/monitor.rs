@@ -51,6 +51,7 @@ impl Monitor {
             let failed = failed.or_else(|| store.outage().map(|reason| format!("unavailable: {reason}")));
             let fine = if store.exists() { "ok" } else { "memory" };
             let (dropped_copies, dropped_documents) = self.documents.dropped().summary();
+            let prefixes = self.documents.prefixes();
             Ok(Status {
                 cluster_size: self.documents.cluster_size(),
                 store: failed.unwrap_or_else(|| fine.to_owned()),
@@ -60,6 +61,12 @@ impl Monitor {
                 copies: store.copies(),
                 dropped_copies,
                 dropped_documents,
+                deleted_prefixes: prefixes
+                    .table()
+                    .iter()
+                    .filter(|(_, deletion)| !deletion.is_reused())
+                    .count(),
+                expiring: prefixes.expiring(),
                 compaction: store.embedded().map(|store| store.compaction()).unwrap_or_default(),
                 ..lanes
             })

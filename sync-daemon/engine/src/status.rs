@@ -19,6 +19,7 @@ use sync_daemon_store::internal::reserved::{self, is_reserved};
 use sync_daemon_store::internal::storage::kind_name;
 
 use crate::metrics::backlog::Lag;
+use crate::prefixes::ExpiringPrefix;
 pub use devices::DeviceStatus;
 pub use fleet::{BusStatus, FleetStatus};
 pub use members::MemberStatus;
@@ -85,6 +86,12 @@ pub struct Status {
     /// The names of up to 100 of these documents.
     #[serde(default)]
     pub dropped_documents: Vec<String>,
+    /// How many prefixes are deleted as a whole, and have not been reused.
+    #[serde(default)]
+    pub deleted_prefixes: usize,
+    /// Up to 20 prefixes that it will delete because of their age, the first one first.
+    #[serde(default)]
+    pub expiring: Vec<ExpiringPrefix>,
     /// Edits that are held back because their timestamps are too far ahead of this machine's clock: the document, the author, and
     /// by how much.
     #[serde(default)]
@@ -532,6 +539,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         fingerprint: format!("{hash:016x}"),
         hash,
         compaction: Compaction::default(),
+        deleted_prefixes: 0,
+        expiring: Vec::new(),
         links: links.collect(),
         docs: docs.collect(),
         link_bytes_in: 0,

@@ -39,6 +39,7 @@ mod network;
 mod openapi;
 mod peers;
 pub(crate) mod policy;
+mod prefixes;
 mod problem;
 mod query;
 mod question;
@@ -89,6 +90,7 @@ fn routes() -> impl Iterator<Item = &'static Route> {
         changes::ROUTES,
         versions::ROUTES,
         write::ROUTES,
+        prefixes::ROUTES,
         attachments::ROUTES,
         lease::ROUTES,
         openapi::ROUTES,

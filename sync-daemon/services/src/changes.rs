@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::Interest;
+use crdt::sync::deleted_prefixes::{deleted_by, records_about};
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::internal::feed::{Change, ChangePage, ChangeQuery, Cursor, FeedError};
 use sync_daemon_store::internal::reserved;
 use sync_daemon_store::internal::storage::Storage;
 
@@ -39,16 +40,17 @@ impl Feed {
     /// Reads one page of the change feed. It has only changes that are on this peer's disk, and gives the ids of
     /// their documents.
     pub async fn changes(&self, query: &ChangeQuery) -> Result<ChangePage, FeedError> {
-        self.read_page(&Interest::everything(), query).await
+        self.read_page(&Interest::everything(), query, false).await
     }
 
-    /// Like [`changes`](Self::changes), for users. The page gives names, and reveals none outside of `readable`.
+    /// Like [`changes`](Self::changes), for users. The page gives names, and reveals none outside of `readable`. It also has
+    /// the deleted prefixes that overlap with those names.
     pub async fn changes_within(
         &self,
         readable: &Interest,
         query: &ChangeQuery,
     ) -> Result<ChangePage, FeedError> {
-        let mut page = self.read_page(readable, query).await?;
+        let mut page = self.read_page(readable, query, true).await?;
         page.changes = names::by_name(&*self.store_with_feed()?, page.changes).await?;
         Ok(page)
     }
@@ -57,21 +59,30 @@ impl Feed {
         &'a self,
         readable: &'a Interest,
         query: &'a ChangeQuery,
+        has_prefixes: bool,
     ) -> BoxFuture<'a, Result<ChangePage, FeedError>> {
         Box::pin(async move {
             let scope = readable
                 .meet(&Interest { prefixes: vec![query.prefix.clone()], names: vec![] })
                 .meet(&self.scope);
             let store = self.store_with_feed()?;
-            let scope =
+            let mut scope =
                 if self.has_parts { scope } else { reserved::with_successors(reserved::strip(&scope)) };
+            if has_prefixes {
+                scope = scope.join(&records_about(&scope));
+            }
+            let is_shown = |change: &Change| {
+                self.has_parts
+                    || !reserved::is_reserved(change.doc.as_str())
+                    || has_prefixes && deleted_by(&change.doc).is_some()
+            };
             let mut cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
             loop {
                 let mut page = store
                     .changes(cursor, scope.clone(), query.limit.clamp(1, ChangeQuery::MAX_LIMIT))
                     .await?;
                 let had_changes = !page.changes.is_empty();
-                page.changes.retain(|change| self.has_parts || !reserved::is_reserved(change.doc.as_str()));
+                page.changes.retain(is_shown);
                 if !(had_changes && page.changes.is_empty() && page.more) {
                     return Ok(page);
                 }

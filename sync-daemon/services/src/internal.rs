@@ -3,6 +3,6 @@
 #[doc(inline)]
 pub use crate::{
     accounting, attachments, auth, backup, bases, builtin, changes, command, content, decision, devices,
-    freeing, http_client, jobs, lease, metrics, older_daemons, retention, survey, topology, versions,
-    webhook,
+    freeing, http_client, jobs, lease, metrics, older_daemons, prefixes, retention, survey, topology,
+    versions, webhook,
 };

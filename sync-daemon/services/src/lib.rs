@@ -44,6 +44,8 @@ pub mod metrics;
 #[cfg_attr(doc, doc(hidden))]
 pub mod older_daemons;
 #[cfg_attr(doc, doc(hidden))]
+pub mod prefixes;
+#[cfg_attr(doc, doc(hidden))]
 pub mod retention;
 #[cfg_attr(doc, doc(hidden))]
 pub mod survey;

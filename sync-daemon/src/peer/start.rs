@@ -20,6 +20,7 @@ use sync_daemon_services::internal::lease::Leases;
 use sync_daemon_services::internal::lease::decider::Choice;
 use sync_daemon_services::internal::metrics::Instruments;
 use sync_daemon_services::internal::older_daemons;
+use sync_daemon_services::internal::prefixes::{self, Expiry};
 use sync_daemon_services::internal::retention;
 use sync_daemon_services::internal::survey::Survey;
 use sync_daemon_services::internal::topology::Topology;
@@ -39,6 +40,7 @@ struct Checked {
     authenticator: Authenticator,
     webhooks: Webhooks,
     devices: devices::Prepared,
+    expiry: Expiry,
 }
 
 impl Checked {
@@ -54,11 +56,13 @@ impl Checked {
         let webhooks =
             Webhooks::new(&options.webhooks, data_dir.is_some() || options.has_shared_store(), authority)?;
         check_store(config, options)?;
+        let has_store = data_dir.is_some() || options.has_shared_store();
+        let expiry = Expiry::new(&options.expire, has_store && config.role == Role::Daemon)?;
         let devices =
             devices::Prepared::new(&options.devices, data_dir, obstacle_to_pairing(config, options))?;
         let launch = launch.requiring_tokens(authenticator.is_required());
         let launch = launch.with_verifier(Arc::new(authenticator.clone()));
-        Ok(Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices })
+        Ok(Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices, expiry })
     }
 }
 
@@ -94,7 +98,7 @@ impl Peer {
     /// Starts each part, and gives it the handles of the others.
     fn assemble(config: PeerConfig, options: PeerOptions) -> BoxFuture<'static, Result<Peer, StartError>> {
         Box::pin(async move {
-            let Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices } =
+            let Checked { instruments, metrics, launch, decider, authenticator, webhooks, devices, expiry } =
                 Checked::new(&config, &options)?;
             let data_dir = config.data_dir.as_deref();
             let listener =
@@ -148,6 +152,7 @@ impl Peer {
             versions.start(&jobs, tasks);
             attachments::spawn(documents, &feed, &jobs);
             retention::spawn(documents, &jobs, tasks);
+            prefixes::spawn(&versions, &feed, peers, expiry, &jobs, tasks);
             authenticator.start(tasks, peers, config.role);
             revocations::linked::spawn(&authenticator, devices.clone(), engine.neighbours(), peers, tasks);
             older_daemons::spawn(documents, &authenticator, &topology, peers, tasks);

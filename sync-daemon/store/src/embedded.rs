@@ -133,7 +133,7 @@ impl Record {
         self.kind != OUTBOX && self.kind != SIDE
     }
 
-    /// Whether it removes a document that an app has forgotten, or a daemon has freed.
+    /// Whether it removes a document, even a deleted one, without a trace.
     fn is_forgetting(&self) -> bool {
         self.kind == RESET && self.delta.spans.is_empty() && self.delta.body.is_empty()
     }
@@ -401,6 +401,11 @@ impl Store {
     /// Queues the removal of a document, which leaves no tombstone.
     pub async fn forget(&self, doc: DocId) {
         self.append(Record { doc, kind: RESET, delta: Arc::default(), stamp: None }).await;
+    }
+
+    /// Hides a document from the catalogue and from listings at once. [`forget`](Self::forget) must follow.
+    pub fn hide(&self, doc: &DocId) {
+        self.state.memtable().mark_forgetting(doc);
     }
 
     /// Quarantines a document whose stored content is unreadable, and stores it again from `whole`, its copy in memory. The

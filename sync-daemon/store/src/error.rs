@@ -71,6 +71,14 @@ pub enum StartError {
     /// A retention period is set, but there is no store to trim.
     #[error("a retention period needs a data directory or a database")]
     RetentionWithoutStore,
+    /// A rule for deleting old folders cannot be used.
+    #[error("cannot expire {pattern:?}: {reason}")]
+    Expiry {
+        /// The pattern of the rule.
+        pattern: String,
+        /// What is wrong with it.
+        reason: String,
+    },
     /// A setting for authentication, a key set, or the list of revocations cannot be used.
     #[error("{reason}")]
     Auth {
@@ -144,6 +152,23 @@ pub enum PeerError {
     /// This daemon has the document from a paired device that lets it only read; nothing changed.
     #[error("this device is paired to only read the document; change it on the other device")]
     Mirrored,
+    /// The name is under a prefix that was deleted as a whole; nothing changed.
+    #[error("the prefix {prefix} was deleted with all its documents, and has not been reused")]
+    PrefixDeleted {
+        /// The outermost deleted prefix of the name.
+        prefix: String,
+    },
+    /// The prefix was reused, but this daemon has yet to remove the old document of that name; nothing changed.
+    #[error("this daemon is still removing the old documents of the reused prefix; try again later")]
+    PrefixInRemoval,
+    /// The text cannot be deleted or reused as a prefix; nothing changed.
+    #[error("cannot delete or reuse the prefix {prefix:?}: {reason}")]
+    InvalidPrefix {
+        /// The text that was given.
+        prefix: String,
+        /// What is wrong with it.
+        reason: String,
+    },
     /// The app's closure panicked. What it had written before is kept and replicated, except in a typed
     /// document, which is unchanged.
     #[error(

@@ -13,6 +13,9 @@ use crate::version_token::VersionToken;
 pub use activity::{Activity, Edited, Stamp};
 pub use cursor::{BadCursor, Cursor};
 
+/// The [kind](Change::kind) of the entry for a prefix that was deleted as a whole.
+pub const PREFIX_KIND: &str = "prefix";
+
 /// Which changes `Peer::changes` returns. The default asks for the first hundred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -67,7 +70,8 @@ pub struct Change {
     /// The document's name.
     #[serde(with = "as_text")]
     pub doc: DocId,
-    /// `doc`, `typed`, `automerge`, `yjs`, or `deleted` for a deleted document.
+    /// `doc`, `typed`, `automerge`, `yjs`, or `deleted` for a deleted document. With `prefix`, all documents whose names start
+    /// with `doc` were deleted, and get no entries of their own.
     pub kind: String,
     /// What happened to the document.
     pub change: ChangeKind,

@@ -21,6 +21,11 @@ pub fn kill(dir: &Path) {
     });
 }
 
+/// Copies all that is on one disk over another, as a snapshot of a volume does, and its restore.
+pub fn copy_disk(from: &Path, to: &Path) {
+    disks::insert(to, disks::disk(from).copy());
+}
+
 /// Makes the disk fail after this many more operations, until the power is cut.
 pub fn fail_soon(dir: &Path, operations: u64) {
     replace(dir, |disk| disk.clone().fuse(Some(operations)));

@@ -194,6 +194,18 @@ test('the search example indexes the text of Yjs XML, without its tags', async t
   for (const word of ['heading', 'level', 'paragraph', 'bold']) assert.deepEqual(await index.search(word), [])
 })
 
+test('the search example follows the deletion and the reuse of a prefix', async t => {
+  const daemon = await Daemon.start(t)
+  const index = searchIndex(t)
+  index.follow(daemon)
+  for (const name of ['old/a', 'old/b', 'older/a']) await put(daemon, name, { n: 1 })
+  await index.equals({ 'old/a': { n: 1 }, 'old/b': { n: 1 }, 'older/a': { n: 1 } })
+  await daemon.command('delete', '--prefix', 'old/')
+  await daemon.command('reuse', '--prefix', 'old/')
+  await put(daemon, 'old/b', { n: 2 })
+  await index.equals({ 'old/b': { n: 2 }, 'older/a': { n: 1 } })
+})
+
 test('no change is missed when the daemon and the reader are killed under load', async t => {
   const [WRITERS, KILLS, WRITES_PER_KILL] = [8, Number(process.env.KILLS ?? 6), 60]
   const daemon = await Daemon.start(t)

@@ -92,6 +92,19 @@ test('clock jumps', { skip, concurrency: true }, async t => {
       assert.ok(!await isRefused(node, shortLived('other')))
     }),
 
+    t.test('a folder does not expire early', async t => {
+      const node = await shiftable(t, ['--expire', 'readings/*/=90d', '--expire', 'probes/*/=1s'])
+      await node.call('PUT', '/v1/doc/readings/january/a', { body: {} })
+      for (const [index, jump] of [() => node.shift(365), () => node.restart(730)].entries()) {
+        await jump()
+        await node.call('PUT', `/v1/doc/probes/${index}/a`, { body: {} })
+        await until('a short period has passed', async () => (await node.call('GET', `/v1/doc/probes/${index}/a`)).status === 410)
+        assert.equal((await node.call('GET', '/v1/doc/readings/january/a')).status, 200)
+      }
+      const { expiring } = (await node.call('GET', '/v1/status')).json
+      assert.ok(expiring.find(({ prefix }) => prefix === 'readings/january/').in_ms > 89 * DAY_MS)
+    }),
+
     t.test('a daemon whose clock is ahead receives revocations', async t => {
       const keys = keyFile(t)
       const right = await shiftable(t, ['--keys', keys])

@@ -126,6 +126,19 @@ describe('webhooks', { concurrency: true }, () => {
     assert.deepEqual(endpoint.copy(), { 'notes/"ü"': null, 'yjs/room': { body: 'from Yjs' } })
   })
 
+  test('a deleted prefix is reported once, also to an endpoint for a part of it', async t => {
+    const endpoint = await receiver(t)
+    const daemon = await Daemon.start(t, ...flags(endpoint.url, '--webhook-prefix', 'teams/acme/', '--webhook-content'))
+    await put(daemon, 'teams/acme/a', {})
+    await endpoint.next('teams/acme/a', 'created')
+    for (const prefix of ['other/', 'teams/']) await daemon.command('delete', '--prefix', prefix)
+    await daemon.command('reuse', '--prefix', 'teams/')
+    await put(daemon, 'teams/acme/b', {})
+    await endpoint.next('teams/acme/b', 'created')
+    assert.deepEqual(endpoint.accepted().map(({ type, data }) => `${type} ${data.doc}`),
+      ['document.created teams/acme/a', 'prefix.deleted teams/', 'document.created teams/acme/b'])
+  })
+
   test('an outage and SIGKILL lose no change, and a retry keeps its id', async t => {
     const endpoint = await receiver(t)
     const daemon = await Daemon.start(t, ...flags(`${endpoint.url}?code=query-secret`, '--webhook-content'))

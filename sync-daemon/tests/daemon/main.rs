@@ -49,6 +49,7 @@ mod openapi;
 mod packaging;
 mod pairing;
 mod permissions;
+mod prefixes;
 mod quotas;
 mod refusals;
 mod released_store;

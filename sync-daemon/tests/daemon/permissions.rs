@@ -353,6 +353,8 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("POST /v1/doc/*", "yjs/team/plan", "\x01\x01\x07\x00\x04\x01\x01t\x01x\x00", NOBODY),
     ("DELETE /v1/doc/*", "team/plan", "", NOBODY),
     ("POST /v1/reuse/*", "team/unused", "", NOBODY),
+    ("DELETE /v1/docs", "?prefix=team/unused/", "", NOBODY),
+    ("POST /v1/reuse", "?prefix=team/unused/", "", NOBODY),
     ("GET /v1/lease/*", "team/plan", "", READERS),
     ("POST /v1/lease/*", "team/plan?holder=confidential", "", NOBODY),
     ("PUT /v1/lease/*", "team/plan?fence=1", "", NOBODY),

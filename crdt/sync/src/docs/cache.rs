@@ -119,7 +119,7 @@ impl<D: Document> Docs<D> {
         }
         // An evicted tombstone can be restored without the disk.
         if slot.kind() == Kind::DELETED
-            && let Some((_, tombstone)) = slot.tombstone(false)
+            && let Some((_, tombstone)) = slot.tombstone(None)
         {
             self.insert(id.clone(), tombstone);
             return true;

@@ -1,14 +1,41 @@
 //! Creating, replacing and removing documents. These functions keep the table, the cache and the indexes
 //! consistent with each other.
 
+use std::sync::Arc;
+
 use crdt_core::{ReplicaId, Span, VersionVector};
 
+use crate::deleted_prefixes::{DeletedPrefixes, Fate};
 use crate::docs::{DocSlot, Docs};
 use crate::index::{Item, Total};
 use crate::sketch::Sketch;
 use crate::{Config, DocId, Document, Kind, MAX_DOCS, OpenError};
 
 impl<D: Document> Docs<D> {
+    pub(crate) fn deleted_prefixes(&self) -> &DeletedPrefixes {
+        &self.deleted_prefixes
+    }
+
+    pub(crate) fn replace_deleted_prefixes(&mut self, new: Arc<DeletedPrefixes>) -> Arc<DeletedPrefixes> {
+        std::mem::replace(&mut self.deleted_prefixes, new)
+    }
+
+    /// Only a daemon knows deleted prefixes.
+    pub(crate) fn fate(&self, id: &DocId) -> Fate<'_> {
+        if D::IS_CLIENT_ONLY { Fate::Alive } else { self.deleted_prefixes.fate(id) }
+    }
+
+    /// Whether a document under a deleted prefix has yet to be removed.
+    pub(crate) fn holds_dead(&self, id: &DocId) -> bool {
+        self.fate(id) != Fate::Alive
+            && self.kind(id).is_some_and(|kind| self.deleted_prefixes.is_dead(id, kind))
+    }
+
+    /// Whether an id is dead, and has no tombstone that peers should get.
+    pub(crate) fn is_erased(&self, id: &DocId) -> bool {
+        matches!(self.fate(id), Fate::Deleted(_)) || self.holds_dead(id)
+    }
+
     /// The slot of a document, which is created empty if there is none.
     pub(crate) fn get_or_create(
         &mut self,
@@ -16,6 +43,9 @@ impl<D: Document> Docs<D> {
         kind: Kind,
         config: &Config,
     ) -> Result<&mut DocSlot<D>, OpenError> {
+        if !D::IS_CLIENT_ONLY && self.deleted_prefixes.is_dead(id, kind) {
+            return Err(OpenError::Deleted);
+        }
         if !self.contains_key(id) {
             if !config.carries(id) {
                 return Err(OpenError::NotCarried);

@@ -24,6 +24,8 @@ use crate::{DocId, Document, Kind, Role};
 pub(crate) const REUSED: ReplicaId = ReplicaId::from_u128(0xded1 << 96);
 /// The flag of a part of an attachment that a daemon has removed as garbage. Each daemon has to judge that for itself.
 pub(crate) const SWEPT: ReplicaId = ReplicaId::from_u128(0xded2 << 96);
+/// The flag of an app's tombstone for a document under a [deleted prefix](crate::deleted_prefixes). No daemon needs that tombstone.
+pub(crate) const GONE: ReplicaId = ReplicaId::from_u128(0xded5 << 96);
 /// The client 0 of Yjs, under which apps write their templates.
 const YJS_TEMPLATE: ReplicaId = ReplicaId::from_u128(0x3ad1_5f26_9c0e_4b77 << 64);
 
@@ -53,7 +55,7 @@ pub(crate) fn covers(tombstone: &VersionVector, doc: &DocId, copy: &VersionVecto
 
 /// Whether the author of a tombstone had nothing of the document, and so means whichever document has that id.
 pub(crate) fn is_by_id(tombstone: &VersionVector) -> bool {
-    tombstone.total() - tombstone.get(REUSED) == 1
+    tombstone.get(GONE) == 0 && tombstone.total() - tombstone.get(REUSED) == 1
 }
 
 /// The span that sets a flag.
@@ -77,6 +79,12 @@ impl Deleted {
     #[doc(hidden)]
     pub fn mark_name_reused(version: &mut VersionVector) {
         version.advance(REUSED, 1);
+    }
+
+    /// Whether a tombstone with this version stands for a document whose whole prefix was deleted, and has not been reused.
+    #[doc(hidden)]
+    pub fn is_gone(version: &VersionVector) -> bool {
+        version.get(GONE) > 0 && !Self::is_name_reused(version)
     }
 
     /// The writers in a version that tell its document from others of the same name. Those of initial content do not.
@@ -150,10 +158,10 @@ impl<D> RecentlyDeleted<D> {
 
 impl<D: Document> DocSlot<D> {
     /// The tombstone for the document, and the delta that brings an empty tombstone to the document's version.
-    pub(crate) fn tombstone(&self, is_swept: bool) -> Option<(Delta, DocSlot<D>)> {
+    pub(crate) fn tombstone(&self, flag: Option<ReplicaId>) -> Option<(Delta, DocSlot<D>)> {
         let mut version = self.version().clone();
-        if is_swept {
-            version.advance(SWEPT, 1);
+        if let Some(flag) = flag {
+            version.advance(flag, 1);
         }
         let spans = version.since(&VersionVector::new()).collect();
         let seen = Delta { spans, ..Delta::default() };

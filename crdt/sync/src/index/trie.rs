@@ -123,7 +123,8 @@ impl Total {
     }
 
     /// Sum and count in 64 bits.
-    pub(super) fn fingerprint(self) -> u64 {
+    #[doc(hidden)]
+    pub fn fingerprint(self) -> u64 {
         let Total { count, sum } = self;
         if count == 0 { 0 } else { fold(fold(sum as u64, (sum >> 64) as u64), count as u64) }
     }

@@ -58,7 +58,17 @@ impl Link {
 
     /// See [`digest::digest`].
     pub(crate) fn digest<D: Document>(&self, docs: &mut Docs<D>, config: &Config) -> [u8; 16] {
-        digest::digest(&self.scope, &self.handshake, docs, config)
+        digest::digest(&self.scope, &self.handshake, Some(&self.leftovers), docs, config)
+    }
+
+    /// Forgets the [leftovers](crate::link::leftovers) if the peer's digest shows that it has dropped them all.
+    fn check_leftovers<D: Document>(&mut self, theirs: [u8; 16], docs: &mut Docs<D>, config: &Config) {
+        if self.leftovers.has_versions()
+            && digest::digest(&self.scope, &self.handshake, None, docs, config) == theirs
+        {
+            self.leftovers.clear();
+            self.digests.queue();
+        }
     }
 
     /// Compares the peer's digest with ours, and starts a search if they differ. Returns whether they are equal
@@ -71,8 +81,14 @@ impl Link {
         config: &Config,
         outputs: &mut Outputs,
     ) -> bool {
+        if !D::IS_CLIENT_ONLY {
+            self.check_leftovers(digest.hash, docs, config);
+        }
         let ours = self.digest(docs, config);
         let is_equal = ours == digest.hash;
+        if !D::IS_CLIENT_ONLY {
+            self.leftovers.record_digest(is_equal);
+        }
         if D::IS_CLIENT_ONLY && !is_equal {
             self.explain_digest(ours, digest.hash, docs, config);
         }
@@ -107,7 +123,7 @@ impl Link {
             // From another round, both sides learn that the remaining documents are equal.
             self.digests.retry_soon(now, config.have_interval.max(4 * self.handshake.round_trip()));
         }
-        match (has_backlog, is_full_sync) {
+        match (has_backlog || self.leftovers.is_search_paused(), is_full_sync) {
             (true, _) => {}
             (false, true) => self.find_differences(digest, docs, config, outputs),
             (false, false) => self.find_scoped_differences(docs, config, outputs),
@@ -198,7 +214,7 @@ impl Link {
         config: &Config,
         outputs: &mut Outputs,
     ) {
-        if self.ranges.is_full() {
+        if self.ranges.is_full() || self.leftovers.is_search_paused() {
             return;
         }
         let Some(index) = docs.index_for(self.scope.compared(config)) else { return };
@@ -331,6 +347,9 @@ impl Link {
     ) -> bool {
         if !self.scope.accepts_name(doc) {
             outputs.extend(self.scope.hide(self.id(), doc));
+            return false;
+        }
+        if docs.is_erased(doc) {
             return false;
         }
         // If the document was in sync before, the peer assumes that we know its version and does not repeat

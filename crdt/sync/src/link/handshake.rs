@@ -234,6 +234,7 @@ impl Link {
         let theirs = self.scope.interest();
         self.docs.handle_interest_change(&config.interest.meet(before), &config.interest.meet(theirs));
         self.pauses.handle_interest_change();
+        self.leftovers.resume_search();
         self.digests.queue();
         // A daemon leaves all but the first few to anti-entropy. A client cannot, because it may have
         // documents that only the peer wants, which no digest covers.

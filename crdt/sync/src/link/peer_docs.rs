@@ -174,6 +174,15 @@ impl PeerDocs {
         self.entry(doc).forget(had);
     }
 
+    /// Forgets a document that no longer exists here, and refunds its charge.
+    pub(crate) fn remove(&mut self, doc: &DocId) {
+        self.compacted.remove(&doc.key);
+        let Some(state) = self.states.remove(doc) else { return };
+        self.refused -= usize::from(state.refusal().is_some());
+        self.charged_entries -= state.charged_entries();
+        self.reservation = self.reservation.replace(state.reservation(), Reservation::default());
+    }
+
     /// Records that the digests are equal. Returns whether that is new.
     pub(crate) fn mark_in_sync(&mut self) -> bool {
         self.in_sync_within = None;

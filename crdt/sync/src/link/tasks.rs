@@ -64,6 +64,7 @@ tasks! { |link|
     link.sketch.has_work() => Sketch;
     link.acks.has_ack() => Ack;
     link.withholding.has_work() => Withheld;
+    link.leftovers.has_work() => Leftover;
     link.queries.has_question() => Question;
     link.queries.has_answer() => Answer;
 

@@ -26,7 +26,7 @@ const MAX_TOLD: usize = 256;
 const MAX_WAITING: usize = 4096;
 /// The start of the reason in a Refused frame, if the edits are withheld because of their timestamps or otherwise.
 const CLOCK_SKEW: &str = "clock skew: ";
-const WITHHELD: &str = "withheld: ";
+pub(crate) const WITHHELD: &str = "withheld: ";
 
 /// Why a daemon does not accept the edits of a peer. See [`Node::withholding`](crate::Node::withholding).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,7 +54,7 @@ impl Withholding {
 }
 
 /// A Refused frame, with as much of the reason as fits.
-fn refused_frame(name: DocId, mut reason: String) -> Frame {
+pub(super) fn refused_frame(name: DocId, mut reason: String) -> Frame {
     while reason.len() > MAX_LABEL {
         reason.pop();
     }

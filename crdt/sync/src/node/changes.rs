@@ -194,6 +194,10 @@ impl<D: Document> Node<D> {
         if delta.is_empty() {
             return Err("a delta contains no events".into());
         }
+        let ends = || delta.spans.iter().map(|span| (span.replica, span.to)).collect();
+        if self.intercept(now, id, (doc, kind), ends, true) {
+            return Ok(());
+        }
         if self.brings_deletion(id, doc, kind) {
             self.judge_deletion_delta(id, doc, &delta);
         }

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use crdt_core::{Delta, Dot, Span, VersionVector};
 
+use crate::deleted_prefixes::is_record;
 use crate::docs::DocSlot;
-use crate::docs::tombstone::{self, REUSED, SWEPT};
+use crate::docs::tombstone::{self, GONE, REUSED, SWEPT};
 use crate::node::Node;
 use crate::{Deleted, DeletionConflict, DocId, Document, Kind, LinkId, Millis, Output, Role};
 
@@ -49,7 +50,7 @@ impl<D: Document> Node<D> {
     /// Returns `false` if the document is not deleted. All methods of a node take ids, so following a name is up to
     /// the caller.
     pub fn reuse_name(&mut self, now: Millis, id: &DocId) -> bool {
-        if self.kind(id) != Some(Kind::DELETED) {
+        if self.docs.kind(id) != Some(Kind::DELETED) {
             return false;
         }
         let reuse = Delta { spans: vec![tombstone::flag(REUSED)], ..Delta::default() };
@@ -125,7 +126,8 @@ impl<D: Document> Node<D> {
 
     /// Replaces a document by its tombstone. Returns `false` if this program does not support tombstones.
     pub(super) fn replace_with_tombstone(&mut self, id: &DocId, is_swept: bool) -> bool {
-        let Some((seen, mut tombstone)) = self.docs.get(id).and_then(|slot| slot.tombstone(is_swept)) else {
+        let flag = if self.noticed.remove(id) { Some(GONE) } else { is_swept.then_some(SWEPT) };
+        let Some((seen, mut tombstone)) = self.docs.get(id).and_then(|slot| slot.tombstone(flag)) else {
             self.dropped.settle(id, None, self.config.role);
             return false;
         };
@@ -154,6 +156,9 @@ impl<D: Document> Node<D> {
     /// Whether to handle a frame about a document of this kind: the document is here with that kind, or is
     /// wanted. If it was deleted here, the peer is told.
     pub(super) fn admit_doc(&mut self, id: LinkId, doc: &DocId, kind: Kind) -> bool {
+        if !D::IS_CLIENT_ONLY && is_record(doc) && !self.permits_record(id, doc, kind) {
+            return false;
+        }
         let here = self.docs.kind(doc);
         if here == Some(kind) {
             return true;
@@ -258,7 +263,7 @@ impl<D: Document> Node<D> {
         self.dropped.applies_to(doc) && self.docs.get(doc).is_some_and(has_more)
     }
 
-    fn accept_deletion(&mut self, id: LinkId, doc: &DocId, is_swept: bool, drops_edits: bool) {
+    pub(super) fn accept_deletion(&mut self, id: LinkId, doc: &DocId, is_swept: bool, drops_edits: bool) {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.docs.accept_again(doc);
         if !D::IS_CLIENT_ONLY

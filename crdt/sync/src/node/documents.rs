@@ -54,7 +54,7 @@ impl<D: Document> Node<D> {
 
     /// The kind of a document.
     pub fn kind(&self, doc: &DocId) -> Option<Kind> {
-        self.docs.kind(doc)
+        if self.docs.is_erased(doc) { Some(Kind::DELETED) } else { self.docs.kind(doc) }
     }
 
     /// The version of a document, whether or not it is in memory.
@@ -353,6 +353,9 @@ impl<D: Document> Node<D> {
     /// The stored kind wins over another one here, unless the document was deleted here. A document of the same
     /// kind that is in memory does not change: use [`apply_stored`](crate::Offloaded::apply_stored) for it.
     pub fn learn_stored(&mut self, now: Millis, id: &DocId, kind: Kind, events: &VersionVector) -> Vec<Span> {
+        if !D::IS_CLIENT_ONLY && self.docs.deleted_prefixes().is_dead(id, kind) {
+            return Vec::new();
+        }
         match self.docs.kind(id) {
             None => drop(self.docs.insert(id.clone(), DocSlot::evicted(kind, VersionVector::new()))),
             Some(here) if here == kind => {}

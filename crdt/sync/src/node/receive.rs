@@ -1,13 +1,14 @@
 //! Splits a received message into frames, and dispatches each to the part that handles it.
 
-use crdt_core::ApplyError;
 use crdt_core::codec::Reader;
+use crdt_core::{ApplyError, VersionVector};
 
 use crate::ack_query::Question;
 use crate::frame::version::{Body, Subject, Summary, VersionFrame};
 use crate::frame::{AGE_STEP, BATCH_BYTES, Entry, Frame, Hello};
 use crate::link::broadcasts::Broadcast;
 use crate::link::cadence::Cadence;
+use crate::link::leftovers::NOTICE;
 use crate::link::scope::Forbidden;
 use crate::link::{Fault, Reported};
 use crate::node::Node;
@@ -84,6 +85,9 @@ impl<D: Document> Node<D> {
                 link.decisions.handle_decided(ours);
                 self.has_new_decisions = true;
             }
+            Frame::Refused { name, reason } if config.role == Role::Client && reason.starts_with(NOTICE) => {
+                self.handle_notice(now, id, &name, &reason)
+            }
             Frame::Refused { name, reason } => {
                 link.handle_refused(name, &reason, docs, &mut self.withheld, outputs)
             }
@@ -129,7 +133,7 @@ impl<D: Document> Node<D> {
                 let (doc, kind) = link.wire.doc_at(doc)?;
                 let durable = link.wire.decode_version(&version)?;
                 // An Ack may arrive before the document does.
-                if self.admit_doc(id, &doc, kind) {
+                if !docs.is_erased(&doc) && self.admit_doc(id, &doc, kind) {
                     self.record_ack(id, Reported::listed(&doc, &durable))?;
                 }
             }
@@ -258,6 +262,10 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(index)?;
         let theirs = link.wire.decode_version(entries)?;
+        if self.intercept(now, id, (&doc, kind), || theirs.clone(), false) {
+            return Ok(());
+        }
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if !D::IS_CLIENT_ONLY && link.ignore_if_far_ahead(&doc, &theirs, &self.config.interest) {
             return Ok(());
         }
@@ -339,7 +347,9 @@ impl<D: Document> Node<D> {
         if self.injected_bug == Some(crate::InjectedBug::ClosedWant) {
             return self.answer_closed(id, &doc, kind, &wanted.into_iter().collect());
         }
-        if let Some(slot) = self.docs.get(&doc).filter(|slot| slot.kind() == kind) {
+        if let Some(slot) =
+            self.docs.get(&doc).filter(|slot| slot.kind() == kind && !self.docs.is_erased(&doc))
+        {
             link.handle_want(&doc, wanted, slot.version(), &self.config.interest);
             self.progress.mark_version_known(link, &doc, &self.docs, &mut self.outputs);
         }
@@ -350,6 +360,11 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(frame.doc)?;
         let subject = frame.subject;
+        if self.docs.is_erased(&doc) {
+            // A version with this many writers is not remembered, but an app is still told of the deletion.
+            self.intercept(now, id, (&doc, kind), VersionVector::new, false);
+            return Ok(());
+        }
         let is_announcement = subject == Subject::Have && !matches!(frame.body, Body::Expand { .. });
         if is_announcement && self.brings_deletion(id, &doc, kind) {
             return self.handle_large_tombstone(now, id, &doc, frame.body);

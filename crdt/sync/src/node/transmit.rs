@@ -130,6 +130,8 @@ impl<D: Document> Node<D> {
             Task::Reconcile => link.stage_reconcile(docs, config),
             Task::Sketch => link.stage_sketch(docs.sketch()),
             Task::Ack => progress.stage_ack(link, docs, config)?,
+            Task::Leftover if D::IS_CLIENT_ONLY => return Err("a client has no deleted prefixes".into()),
+            Task::Leftover => link.stage_leftover(docs)?,
             Task::Withheld => link.withholding.stage(&mut link.wire),
             Task::Question => self.queries.stage_question(link, docs)?,
             Task::Answer => link.queries.stage_answer(&mut link.wire)?,
@@ -160,7 +162,7 @@ impl<D: Document> Node<D> {
 
     fn stage_have(&mut self, now: Millis, id: LinkId, doc: DocId) -> Result<(), Fault> {
         let Node { config, outputs, docs, links, progress, .. } = self;
-        let Some(link) = links.get_mut(&id) else { return Ok(()) };
+        let Some(link) = links.get_mut(&id).filter(|_| !docs.is_erased(&doc)) else { return Ok(()) };
         let is_owed_ack = |doc: &DocId| progress.is_ack_owed(doc, id);
         if let Some(doc) = link.stage_have(now, doc, docs, &config.interest, is_owed_ack, outputs)? {
             progress.compact(link, &doc, docs, config);
@@ -169,7 +171,7 @@ impl<D: Document> Node<D> {
     }
 
     fn stage_delta(&mut self, now: Millis, id: LinkId, doc: &DocId) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some(link) = self.links.get_mut(&id).filter(|_| !self.docs.is_erased(doc)) else { return Ok(()) };
         if !link.scope.accepts_name(doc) {
             self.outputs.extend(link.scope.hide(id, doc));
             return Ok(());

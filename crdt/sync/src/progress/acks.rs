@@ -186,8 +186,9 @@ impl Progress {
         docs: &mut Docs<D>,
         config: &Config,
     ) -> bool {
-        let may_ack_all =
-            config.role == Role::Daemon && docs.index_for(link.scope.compared(config)).is_some();
+        let may_ack_all = config.role == Role::Daemon
+            && docs.index_for(link.scope.compared(config)).is_some()
+            && (D::IS_CLIENT_ONLY || !link.leftovers.has_edits());
 
         let ours = &config.interest;
         // Documents that are not in memory are on disk.

@@ -3,6 +3,7 @@
 //! A link lists whatever it may read: the peer can subscribe to any prefix of that. So a link starts with the documents that
 //! may be listed, and gets each of the others when the peer subscribes to its exact name.
 
+use crdt::sync::deleted_prefixes::{records_about, records_within};
 use crdt::sync::{Access, DocId, Document, Interest, Lane, LinkId, MAX_INTERESTS, Node};
 use sync_daemon_store::internal::reserved;
 
@@ -32,7 +33,11 @@ impl LinkAccess {
         // Removing an attachment is an edit of its document.
         let parts = Interest { prefixes: vec![reserved::MARK.into()], names: Vec::new() };
         LinkAccess {
-            access: if fits { listed } else { Access { daemon: whole.daemon, ..Access::default() } },
+            access: if fits {
+                with_records(listed)
+            } else {
+                Access { daemon: whole.daemon, ..Access::default() }
+            },
             deletable: (!deletes_all).then(|| permissions.delete.join(&parts)),
             undecided: Interest::default(),
             can_grow: granted.has_arbiter() || !lists_all || !fits,
@@ -118,6 +123,17 @@ impl LinkAccess {
         }
         Ok(true)
     }
+}
+
+/// Lets a daemon get the records of the deleted prefixes that concern it, and send those of the prefixes that it may write.
+fn with_records(access: Access) -> Access {
+    if !access.daemon || access.write.includes_all(&Interest::everything()) {
+        return access;
+    }
+    let write = access.write.join(&records_within(&access.write));
+    let read = access.read.join(&records_about(&access.readable()));
+    let extended = Access { read, write, daemon: true };
+    if count(&extended) <= MAX_INTERESTS { extended } else { access }
 }
 
 /// The documents that have to be [decided](Granted::decide) for an interest.

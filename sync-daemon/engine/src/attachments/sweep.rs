@@ -3,6 +3,7 @@
 //! Each peer removes its own, because another may keep an unrelated document of that name. A daemon with a store
 //! learns from its change feed where to look. For any other peer, the lanes note that in [`Suspects`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
@@ -62,6 +63,11 @@ impl Documents {
         }
         for (doc, parts) in by_doc {
             self.sweep(&doc, &parts).await?;
+        }
+        // The sweep has needed the tombstones.
+        if self.config().role == Role::Client {
+            let candidates: Option<Arc<[DocId]>> = suspects.map(|docs| docs.iter().cloned().collect());
+            self.lanes().with_each(move |driver| driver.remove_gone(candidates.as_deref())).await?;
         }
         Ok(())
     }

@@ -19,8 +19,9 @@ use crate::lane::driver::{Driver, Publish};
 const ERASE_WITHIN: Duration = Duration::from_secs(60);
 
 impl Documents {
-    /// Fails with [`PeerError::Mirrored`] for a document that may not be changed here.
+    /// Fails with [`PeerError::Mirrored`] or [`PeerError::PrefixDeleted`] for a document that may not be changed here.
     pub fn check_writable(&self, doc: &DocId) -> Result<(), PeerError> {
+        self.prefixes().check_open(doc)?;
         self.quotas().check_writable(doc).map_err(|_| PeerError::Mirrored)
     }
 

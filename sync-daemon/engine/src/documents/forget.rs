@@ -86,7 +86,8 @@ impl Documents {
     }
 
     /// Waits until the store has saved what the lanes have done so far.
-    async fn flush_store(&self) -> Result<(), PeerError> {
+    #[doc(hidden)]
+    pub async fn flush_store(&self) -> Result<(), PeerError> {
         if !self.store().exists() {
             return Ok(());
         }

@@ -219,7 +219,10 @@ impl Documents {
         if !self.store().exists() {
             return Ok(Default::default());
         }
-        let (stored, last) = self.store().storage()?.list(Arc::unwrap_or_clone(selection), count).await?;
+        let (mut stored, last) = self.store().storage()?.list(Arc::unwrap_or_clone(selection), count).await?;
+        // The documents of a deleted prefix stay in the store until their turn has come.
+        let prefixes = self.prefixes().table();
+        stored.retain(|stored| !prefixes.is_dead(&stored.doc, stored.kind));
         Ok((stored.into_iter().map(DocInfo::stored).map(|info| (info.name.clone(), info)).collect(), last))
     }
 }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use crdt::VersionVector;
+use crdt::sync::deleted_prefixes::Fate;
 use crdt::sync::{Deleted, DocId, Interest, Kind, Role};
 use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::error::PeerError;
@@ -65,12 +66,27 @@ impl Documents {
     /// The id of the document that has a name now. The id of a later generation stands for itself.
     #[doc(hidden)]
     pub fn resolve<'a>(&'a self, name: &'a DocId) -> BoxFuture<'a, Result<DocId, PeerError>> {
+        self.find_holder(name, true)
+    }
+
+    /// Like [`resolve`](Self::resolve), for a caller that creates nothing. Under a reused prefix, a name that has no document
+    /// yet then gets no tombstones either.
+    #[doc(hidden)]
+    pub fn resolve_to_read<'a>(&'a self, name: &'a DocId) -> BoxFuture<'a, Result<DocId, PeerError>> {
+        self.find_holder(name, false)
+    }
+
+    fn find_holder<'a>(
+        &'a self,
+        name: &'a DocId,
+        may_write: bool,
+    ) -> BoxFuture<'a, Result<DocId, PeerError>> {
         Box::pin(async move {
             let Holder { mut doc, is_current } = self.0.names.holder(name);
             if is_current || name.generation() > 0 {
                 return Ok(doc);
             }
-            while let Some(successor) = self.next_holder(&doc).await? {
+            while let Some(successor) = self.next_holder(&doc, may_write).await? {
                 doc = successor;
             }
             Ok(doc)
@@ -78,19 +94,28 @@ impl Documents {
     }
 
     /// The document to which the latest known holder of a name has passed it on, if it has.
-    async fn next_holder(&self, doc: &DocId) -> Result<Option<DocId>, PeerError> {
+    async fn next_holder(&self, doc: &DocId, may_write: bool) -> Result<Option<DocId>, PeerError> {
         let is_in_fleet = self.store().shared().is_some();
         let (id, names) = (doc.clone(), Arc::clone(&self.0.names));
         let look = move |driver: &mut Driver, _| {
-            let is_reused = driver.node.is_name_reused(&id);
+            let fate = driver.node.deleted_prefixes().fate(&id);
+            let is_superseded = fate == Fate::Superseded;
+            let is_reused = driver.node.is_name_reused(&id) && !matches!(fate, Fate::Deleted(_));
             // A member of a fleet stops following idle documents, and would not hear of the reuse of their names.
-            names.record_holder(Holder { doc: id.clone(), is_current: !is_reused && !is_in_fleet });
-            (driver.node.kind(&id), is_reused)
+            names.record_holder(Holder {
+                doc: id.clone(),
+                is_current: !is_reused && !is_in_fleet && !is_superseded,
+            });
+            (driver.node.kind(&id), is_reused, is_superseded)
         };
-        let (kind, mut is_reused) = self.with(doc, look.clone()).await?;
+        let (kind, mut is_reused, is_superseded) = self.with(doc, look.clone()).await?;
+        if is_superseded && !is_reused && may_write {
+            self.supersede(doc).await?;
+            return Ok(doc.successor());
+        }
         // Another member may just have reused the name. During an outage, what is known here has to do.
         if is_in_fleet && kind == Some(Kind::DELETED) && !is_reused && self.try_refresh(doc).await.is_ok() {
-            (_, is_reused) = self.with(doc, look).await?;
+            (_, is_reused, _) = self.with(doc, look).await?;
         }
         Ok(if is_reused { doc.successor() } else { None })
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
+use crdt::sync::deleted_prefixes::records_about;
 use crdt::sync::{Config, Fleet, Interest, Lane, MAX_INTERESTS, Node, Role};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -36,6 +37,7 @@ use crate::members::{self, Members};
 use crate::metrics::Metrics;
 use crate::net::greeting::Greeting;
 use crate::peers::{Connector, Handshake, Initial, Peers, Rotation};
+use crate::prefixes::{KnownPrefixes, all_records};
 use crate::quota::{Quota, Quotas};
 use crate::store_handle::StoreHandle;
 use crate::streams::Streams;
@@ -172,6 +174,13 @@ impl Launch {
                     "this daemon carries no attachments: its interest has too many names and prefixes"
                 ),
             }
+            if !settings.interest.includes_all(&Interest::everything()) {
+                // With many prefixes, the daemon takes the records of all deleted ones that its peers let it read.
+                let mut choices = [records_about(&settings.interest), all_records()].into_iter();
+                let extended =
+                    choices.find_map(|records| Some(settings.interest.join(&records)).filter(fits));
+                settings.interest = extended.unwrap_or(settings.interest);
+            }
         }
         let greeting =
             Greeting::new(settings.cluster.as_deref(), settings.bandwidth_limit, !settings.no_compression)?;
@@ -218,6 +227,13 @@ impl Launch {
             if let Some(storage) = &storage {
                 uptime.resume(&**storage).await;
             }
+            let prefixes = Arc::new(KnownPrefixes::default());
+            // No link may find the daemon without its deleted prefixes.
+            if let Some(storage) = storage.as_ref().filter(|_| settings.role == Role::Daemon)
+                && let Err(error) = prefixes.load(&**storage).await
+            {
+                tracing::error!(%error, "cannot read which prefixes are deleted");
+            }
             if let Some(store) = &store {
                 let metrics = metrics.clone();
                 store.observe_commits(move |took| metrics.committed(took));
@@ -242,6 +258,7 @@ impl Launch {
             let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 node.skip_idle_digests(IDLE_ROUNDS);
+                node.set_deleted_prefixes(0, prefixes.table());
                 node.keep_retrying();
                 node.accept_copies();
                 if settings.role == Role::Daemon || storage.is_some() {
@@ -265,6 +282,7 @@ impl Launch {
                     quotas: quotas.clone(),
                     suspects: suspects.clone(),
                     names: Arc::clone(&names),
+                    prefixes: Arc::clone(&prefixes),
                     metrics: metrics.clone(),
                 })
             };
@@ -307,6 +325,7 @@ impl Launch {
                 metrics,
                 events,
                 names,
+                prefixes,
                 tasks: tasks.clone(),
                 dropped: Arc::clone(&dropped),
                 upload_turns: Default::default(),
@@ -327,6 +346,7 @@ impl Launch {
                 engine.tasks.spawn(engine.peers.clone().follow_names());
             }
             if settings.role == Role::Daemon {
+                engine.tasks.spawn(engine.documents.clone().keep_prefixes_installed());
                 engine.members.start(engine.neighbours(), &engine.tasks).await;
             }
             if settings.mesh {

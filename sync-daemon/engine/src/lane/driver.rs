@@ -17,6 +17,7 @@
 //! | [`outputs`] | the node's outputs, and broadcasts |
 //! | [`commits`] | deltas on their way to the store, and its answers |
 //! | [`local_copies`] | an app's downloads, and the documents that it forgets |
+//! | [`prefixes`] | the documents of deleted prefixes |
 //! | [`shared`] | a store that other daemons write to as well |
 //! | [`replication_status`] | queries about who has what |
 
@@ -42,6 +43,7 @@ use crate::backend::Backend;
 use crate::dropped::DroppedCopies;
 use crate::event::Events;
 use crate::metrics::Metrics;
+use crate::prefixes::KnownPrefixes;
 use crate::quota::Quotas;
 use crate::status::DocumentCount;
 use crate::wire::{Haste, Wire};
@@ -67,6 +69,7 @@ mod commits;
 mod links;
 mod local_copies;
 mod outputs;
+mod prefixes;
 mod replication_status;
 mod shared;
 mod work;
@@ -210,6 +213,7 @@ pub(crate) struct Setup<'a> {
     /// Where to note deletions, unless the change feed is followed for them.
     pub(crate) suspects: Option<Suspects>,
     pub(crate) names: Arc<Names>,
+    pub(crate) prefixes: Arc<KnownPrefixes>,
     pub(crate) metrics: Metrics,
 }
 
@@ -243,6 +247,7 @@ pub struct Driver {
     dropped_copies: Arc<DroppedCopies>,
     suspects: Option<Suspects>,
     names: Arc<Names>,
+    prefixes: Arc<KnownPrefixes>,
     /// The last refusal of an attachment that was reported. Its other parts are refused for the same reason.
     refused_attachment: Option<(LinkId, DocId)>,
     dropped_edits: Arc<OnceLock<String>>,
@@ -296,6 +301,7 @@ impl Driver {
             dropped_copies: setup.dropped_copies,
             suspects: setup.suspects,
             names: setup.names,
+            prefixes: setup.prefixes,
             refused_attachment: None,
             on_broadcast: Vec::new(),
             lane,

@@ -55,6 +55,11 @@ impl Names {
         holders.insert(holder.doc.name(), holder);
     }
 
+    /// Empties the cache, because a prefix was deleted or reused. Each lane calls this once it knows that.
+    pub(crate) fn forget_holders(&self) {
+        self.state().holders.clear();
+    }
+
     /// Notes that a document has passed its name on.
     pub(crate) fn record_reuse(&self, doc: &DocId) {
         if let Some(holder) = self.state().holders.get_mut(&doc.name()) {

@@ -162,6 +162,27 @@ impl Rows {
 }
 
 impl Database {
+    /// Removes the documents that still have these kinds, with their commits and owners.
+    pub(crate) async fn remove(&self, docs: &[Stored]) -> Result<(), QueryError> {
+        // A commit locks its documents in the same order, so the two cannot deadlock.
+        let statement = "
+            WITH locked AS (
+                SELECT n.name FROM sync_names n JOIN unnest($1, $2) r (name, kind) ON n.name = r.name AND n.kind = r.kind
+                ORDER BY n.name FOR UPDATE OF n
+            ), names AS (
+                DELETE FROM sync_names WHERE name IN (SELECT name FROM locked)
+            ), documents AS (
+                DELETE FROM sync_documents WHERE name IN (SELECT name FROM locked)
+            ), owners AS (
+                DELETE FROM sync_owners WHERE name IN (SELECT name FROM locked)
+            )
+            DELETE FROM sync_deltas WHERE name IN (SELECT name FROM locked)";
+        let names = Vec::from_iter(docs.iter().map(|stored| stored.doc.as_str()));
+        let kinds = Vec::from_iter(docs.iter().map(|stored| i16::from(stored.kind.0)));
+        let parameters = [(&names as _, Type::TEXT_ARRAY), (&kinds as _, Type::INT2_ARRAY)];
+        self.pool.query(statement, &parameters).await.map(drop)
+    }
+
     /// See [`SharedStore::fetch`](sync_daemon_store::internal::storage::shared::SharedStore::fetch).
     pub(crate) async fn fetch(&self, wants: &[Want]) -> Result<Vec<(DocId, Update)>, QueryError> {
         let statement = format!(

@@ -312,6 +312,10 @@ impl SharedStore for Member {
         self.parts().database.estimate_documents().err_into().boxed()
     }
 
+    fn remove<'a>(&'a self, docs: &'a [Stored]) -> Pending<'a, ()> {
+        self.parts().database.remove(docs).err_into().boxed()
+    }
+
     fn side_remove_unchanged(&self, space: Space, records: Vec<SideRecord>) -> Pending<'_, ()> {
         self.parts().database.remove_unchanged(space, records).err_into().boxed()
     }

@@ -418,6 +418,7 @@ pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<R
         let reason = format!("this daemon does not carry it, but only {carried}; ask another daemon\n");
         return Err(Box::new(problem(StatusCode::MISDIRECTED_REQUEST, "not_carried", reason)));
     }
+    request.documents().prefixes().check_open(&id).map_err(Problem::from)?;
     Ok(request.holder_of(id))
 }
 

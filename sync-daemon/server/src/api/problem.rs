@@ -112,7 +112,10 @@ impl From<PeerError> for Problem {
                 return Problem::new(StatusCode::SERVICE_UNAVAILABLE, "contended", detail);
             }
             PeerError::Fenced => (StatusCode::PRECONDITION_FAILED, "fenced"),
-            PeerError::Open(OpenError::Deleted) => (StatusCode::GONE, "deleted"),
+            PeerError::Open(OpenError::Deleted) | PeerError::PrefixDeleted { .. } => {
+                (StatusCode::GONE, "deleted")
+            }
+            PeerError::InvalidPrefix { .. } => (StatusCode::BAD_REQUEST, "invalid_parameter"),
             PeerError::NameInUse => (StatusCode::CONFLICT, "name_in_use"),
             PeerError::NameTooLong => (StatusCode::BAD_REQUEST, "invalid_name"),
             PeerError::Mirrored => (StatusCode::FORBIDDEN, "read_only"),

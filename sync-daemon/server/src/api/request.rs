@@ -99,7 +99,10 @@ impl Request {
 
     /// Looks up the document that has a name. The request stays with that one, even if the name is reused meanwhile.
     pub(super) async fn resolve(&mut self, name: &DocId) -> Result<(), PeerError> {
-        self.holder = Some(self.documents().resolve(name).await?);
+        let documents = self.documents();
+        let is_read = matches!(*self.method(), Method::GET | Method::HEAD);
+        let holder = if is_read { documents.resolve_to_read(name) } else { documents.resolve(name) }.await?;
+        self.holder = Some(holder);
         Ok(())
     }
 

@@ -1,8 +1,9 @@
 //! Turns the changes of documents into changes of names, which is what users follow.
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
+use crdt::sync::deleted_prefixes::deleted_by;
 use crdt::sync::{Deleted, DocId, Interest, Kind};
-use sync_daemon_store::internal::feed::{Change, ChangeKind, FeedError};
+use sync_daemon_store::internal::feed::{Change, ChangeKind, FeedError, PREFIX_KIND};
 use sync_daemon_store::internal::storage::{Selection, Storage, Stored, kind_name};
 use sync_daemon_store::internal::version_token::VersionToken;
 
@@ -21,6 +22,12 @@ pub(super) async fn by_name(store: &dyn Storage, changes: Vec<Change>) -> Result
 
     let (mut named, mut seen) = (Vec::new(), SortedSet::new());
     for mut change in changes.into_iter().rev() {
+        if let Some(prefix) = deleted_by(&change.doc).and_then(|prefix| prefix.parse().ok()) {
+            change.doc = prefix;
+            change.kind = PREFIX_KIND.to_owned();
+            named.push(change);
+            continue;
+        }
         let name = change.doc.name();
         let holder = holders.get(&name);
         let generation = holder.map_or(0, |holder| holder.doc.generation());

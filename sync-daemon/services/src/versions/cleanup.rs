@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crdt::sync::Interest;
+use crdt::sync::deleted_prefixes::DeletedPrefixes;
+use crdt::sync::{Interest, Kind};
 use futures_util::FutureExt;
 use sync_daemon_engine::internal::tasks::Tasks;
 use sync_daemon_store::internal::error::PeerError;
@@ -44,6 +45,13 @@ pub(super) fn spawn(versions: &Versions, retention: &BTreeMap<String, Duration>,
         let prefixes = covered.outermost().into_iter().map(ToString::to_string).collect();
         let pause = (shortest / SEARCHES_PER_PERIOD).clamp(MIN_PAUSE, MAX_PAUSE);
         tasks.spawn_essential(name("expired versions"), expire(versions.clone(), prefixes, pause));
+    }
+}
+
+impl Versions {
+    /// Removes the versions of the dead documents under a deleted prefix. The change feed has no entries for those.
+    pub(crate) async fn remove_dead(&self, prefix: &str, table: &DeletedPrefixes) -> Result<(), PeerError> {
+        records::remove_under(self.store(), prefix, |doc| table.is_dead(doc, Kind::DOC)).await
     }
 }
 

@@ -63,7 +63,7 @@ impl Versions {
         }
     }
 
-    pub(super) fn documents(&self) -> &Documents {
+    pub(crate) fn documents(&self) -> &Documents {
         &self.0.documents
     }
 

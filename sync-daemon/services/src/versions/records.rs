@@ -14,7 +14,7 @@ use crdt::internal::sorted::SortedSet;
 use crdt::sync::DocId;
 use sync_daemon_engine::internal::store_handle::StoreHandle;
 use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_store::internal::storage::{SideScan, SideWrite, Space};
 
 use super::history::{Entry, History};
 use super::{Reason, VersionError};
@@ -82,6 +82,39 @@ pub(super) async fn removal(store: &StoreHandle, doc: &DocId) -> Result<Vec<Side
     Ok(writes)
 }
 
+/// Removes the records of the documents under a prefix that `is_dead` selects.
+pub(super) async fn remove_under(
+    store: &StoreHandle,
+    prefix: &str,
+    is_dead: impl Fn(&DocId) -> bool,
+) -> Result<(), PeerError> {
+    // The entries go first, so that none is left without its snapshot.
+    for section in [Section::Named, Section::Automatic, Section::Snapshots, Section::Revision] {
+        let prefix = [&[section as u8], prefix.as_bytes()].concat();
+        let mut after = None;
+        loop {
+            let scan = SideScan {
+                space: Space::Versions,
+                prefix: prefix.clone(),
+                after,
+                limit: PAGE,
+                with_values: false,
+            };
+            let page = store.storage()?.side_scan(scan).await?;
+            after = page.get(PAGE - 1).map(|(key, _)| key.clone());
+            let dead = page.into_iter().filter(|(key, _)| doc_of(key).is_some_and(|doc| is_dead(&doc)));
+            let writes = Vec::from_iter(dead.map(|(key, _)| SideWrite::Delete(Space::Versions, key)));
+            if !writes.is_empty() {
+                store.side_write(writes).await?;
+            }
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The versions of a document in these sections, including those that have expired.
 pub(super) async fn history(
     store: &StoreHandle,
@@ -145,8 +178,12 @@ impl Scan {
 }
 
 fn parse(key: &[u8], value: &[u8]) -> Option<(DocId, Entry)> {
+    Some((doc_of(key)?, Entry::from_json(value)?))
+}
+
+fn doc_of(key: &[u8]) -> Option<DocId> {
     let (doc, _) = str::from_utf8(key.get(1..)?).ok()?.split_once('\0')?;
-    Some((doc.parse().ok()?, Entry::from_json(value)?))
+    doc.parse().ok()
 }
 
 fn read_error(error: PeerError) -> VersionError {

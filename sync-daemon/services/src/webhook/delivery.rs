@@ -2,9 +2,9 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crdt::Replicated;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Millis};
+use crdt::sync::{DocId, Kind, Millis};
+use crdt::{Replicated, VersionVector};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
 use sync_daemon_engine::internal::documents::Documents;
@@ -161,6 +161,10 @@ async fn read_durable(
 ) -> Result<(VersionToken, Option<Content>), String> {
     // A member of a fleet can find a change in the feed before it hears of it on the bus.
     let doc = &latest_written(documents, doc).await.map_err(|error| error.to_string())?;
+    // Under a deleted prefix, there is no tombstone to read.
+    if documents.prefixes().table().is_dead(doc, Kind::DOC) {
+        return Ok((VersionToken::short(VersionVector::new()), None));
+    }
     let (id, (reply, answer)) = (doc.clone(), oneshot::channel());
     let start_reading = move |driver: &mut Driver, now| {
         let read = move |doc: &mut AnyDoc| (doc.version_with_heads(doc.version()), content(doc, view));
@@ -175,8 +179,8 @@ async fn read_durable(
 /// The last document that has had a name, and has any events.
 async fn latest_written(documents: &Documents, name: &DocId) -> Result<DocId, PeerError> {
     // The feed may be ahead of what this member of a fleet knows about the holder.
-    documents.refresh(&documents.resolve(name).await?).await?;
-    let doc = documents.resolve(name).await?;
+    documents.refresh(&documents.resolve_to_read(name).await?).await?;
+    let doc = documents.resolve_to_read(name).await?;
     let Some(predecessor) = doc.predecessor() else { return Ok(doc) };
     documents.refresh(&doc).await?;
     let is_written = !documents.version(&doc).await?.is_empty();

@@ -7,7 +7,7 @@ use data_encoding::HEXLOWER;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sync_daemon_store::internal::feed::{Change, ChangeKind, Edited};
+use sync_daemon_store::internal::feed::{Change, ChangeKind, Edited, PREFIX_KIND};
 use x509_cert::der::DateTime;
 
 /// The largest JSON of a document that a request contains. Serverless platforms accept little more.
@@ -23,6 +23,8 @@ pub(super) enum EventType {
     Changed,
     #[serde(rename = "document.deleted")]
     Deleted,
+    #[serde(rename = "prefix.deleted")]
+    PrefixDeleted,
 }
 
 /// What has happened to a document. It is also saved in this form, as part of a failure.
@@ -60,6 +62,7 @@ impl Event {
     pub(super) fn of(change: &Change, time: Millis) -> Self {
         let r#type = match change.change {
             ChangeKind::Created => EventType::Created,
+            ChangeKind::Deleted if change.kind == PREFIX_KIND => EventType::PrefixDeleted,
             ChangeKind::Deleted => EventType::Deleted,
             _ => EventType::Changed,
         };
@@ -75,18 +78,18 @@ impl Event {
     }
 
     pub(super) fn is_deletion(&self) -> bool {
-        self.r#type == EventType::Deleted
+        matches!(self.r#type, EventType::Deleted | EventType::PrefixDeleted)
     }
 
     /// One event for both. A document whose creation has not been delivered is still new to the endpoint.
     pub(super) fn followed_by(self, mut newer: Event) -> Event {
+        // What follows a deletion is another document with the same name.
+        let starts_afresh = newer.is_deletion() || self.is_deletion();
         let Edited { by, by_others, .. } = &mut newer.edited;
         let earlier = Vec::from_iter(self.edited.by.into_iter().filter(|subject| !by.contains(subject)));
         by.splice(..0, earlier);
         let dropped = by.drain(..by.len().saturating_sub(MAX_WRITERS)).count();
         *by_others |= self.edited.by_others || dropped > 0;
-        // What follows a deletion is another document with the same name.
-        let starts_afresh = newer.is_deletion() || self.r#type == EventType::Deleted;
         Event { r#type: if starts_afresh { newer.r#type } else { self.r#type }, ..newer }
     }
 
@@ -104,7 +107,7 @@ impl Event {
     /// The `webhook-id`. It depends only on the state of the document, so it is the same in every attempt, after a
     /// restart, and on other daemons.
     pub(super) fn id(&self, doc: &DocId) -> String {
-        let state = if self.is_deletion() { "deleted" } else { &self.version };
+        let state = if self.r#type == EventType::Deleted { "deleted" } else { &self.version };
         let hash = digest::digest(&digest::SHA256, format!("{state} {}", doc.as_str()).as_bytes());
         format!("msg_{}", HEXLOWER.encode(&hash.as_ref()[..16]))
     }

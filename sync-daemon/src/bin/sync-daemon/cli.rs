@@ -94,9 +94,9 @@ enum Command {
     /// Put, list and fetch the files that are attached to a document
     #[command(subcommand)]
     Attachments(attachments::Command),
-    /// Permanently delete a document from all daemons and apps
+    /// Permanently delete a document or a prefix from all daemons and apps
     Delete(deletion::DeleteArgs),
-    /// Free the name of a deleted document
+    /// Free the name of a deleted document, or a deleted prefix
     Reuse(deletion::ReuseArgs),
     /// List, export and discard the edits that deletions have dropped
     #[command(subcommand)]

@@ -28,6 +28,8 @@ struct Shard {
     active: SortedMap<DocId, Logged>,
     /// Quarantined documents whose [`RESET`] record is not in the log yet.
     resetting: SortedSet<DocId>,
+    /// The same for documents that are being removed.
+    forgetting: SortedSet<DocId>,
 }
 
 impl Memtable {
@@ -37,9 +39,14 @@ impl Memtable {
         // records of one document.
         for run in records.chunk_by(|a, b| a.doc == b.doc) {
             let Some(mut shard) = run.first().map(|record| self.shard(&record.doc)) else { continue };
-            for Record { doc, kind, delta, .. } in run.iter().filter(|record| record.is_for_document()) {
+            for record in run.iter().filter(|record| record.is_for_document()) {
+                let Record { doc, kind, delta, .. } = record;
                 let logged = shard.active.entry(doc.clone()).or_insert_with(|| Logged::empty(*kind));
-                if *kind == RESET {
+                if record.is_forgetting() {
+                    *logged = Logged::forgotten();
+                    shard.resetting.remove(doc);
+                    shard.forgetting.remove(doc);
+                } else if *kind == RESET {
                     logged.add(RESET, true, &[]);
                     shard.resetting.remove(doc);
                 } else {
@@ -54,6 +61,11 @@ impl Memtable {
         self.shard(doc).resetting.insert(doc.clone());
     }
 
+    /// Hides a document, even a deleted one, until the record that forgets it is [inserted](Self::insert).
+    pub(super) fn mark_forgetting(&self, doc: &DocId) {
+        self.shard(doc).forgetting.insert(doc.clone());
+    }
+
     pub(super) fn get(&self, doc: &DocId) -> Option<Logged> {
         self.shard(doc).get(doc)
     }
@@ -61,7 +73,8 @@ impl Memtable {
     /// The documents of a lane that `filter` accepts.
     pub(super) fn select(&self, lane: u8, filter: impl Fn(&DocId) -> bool) -> SortedMap<DocId, Logged> {
         let shard = lock(&self.shards[usize::from(lane)]);
-        let docs = shard.frozen.keys().chain(shard.active.keys()).chain(&shard.resetting);
+        let docs =
+            shard.frozen.keys().chain(shard.active.keys()).chain(&shard.resetting).chain(&shard.forgetting);
         docs.filter(|doc| filter(doc)).filter_map(|doc| Some((doc.clone(), shard.get(doc)?))).collect()
     }
 
@@ -88,11 +101,18 @@ impl Memtable {
 
 impl Shard {
     fn get(&self, doc: &DocId) -> Option<Logged> {
+        if self.forgetting.contains(doc) {
+            return Some(Logged::forgotten());
+        }
         let reset = self.resetting.contains(doc).then(|| Logged::empty(RESET));
         let mut parts = [self.frozen.get(doc), self.active.get(doc), reset.as_ref()].into_iter().flatten();
         let mut logged = parts.next()?.clone();
         for later in parts {
-            logged.add(later.kind, later.is_reset, &later.deltas);
+            if later.was_forgotten {
+                logged = later.clone();
+            } else {
+                logged.add(later.kind, later.is_reset, &later.deltas);
+            }
         }
         Some(logged)
     }
@@ -106,11 +126,17 @@ pub(super) struct Logged {
     pub(super) deltas: Vec<Arc<Delta>>,
     /// Whether what the tables have of the document no longer counts.
     is_reset: bool,
+    /// Whether that holds even for a tombstone in an earlier half of the log.
+    was_forgotten: bool,
 }
 
 impl Logged {
     fn empty(kind: Kind) -> Self {
-        Logged { kind, deltas: Vec::new(), is_reset: kind == RESET }
+        Logged { kind, deltas: Vec::new(), is_reset: kind == RESET, was_forgotten: false }
+    }
+
+    fn forgotten() -> Self {
+        Logged { was_forgotten: true, ..Logged::empty(RESET) }
     }
 
     /// Appends later deltas. Earlier ones no longer count if the document was deleted or reset; a deletion is final.

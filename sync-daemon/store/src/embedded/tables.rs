@@ -357,7 +357,7 @@ pub(super) fn checkpoint<'a>(
     retention: &Retention,
 ) -> Result<Checkpointed, Error> {
     let (mut moved, mut next_number) = (Checkpointed::default(), meta(db, NUMBER)?);
-    let (mut added, mut side_records) = (0, Vec::new());
+    let (mut added, mut removed, mut side_records) = (0, 0, Vec::new());
     moved.last_change = meta(db, feed::rows::END)?;
     let mut outbox: SortedMap<&DocId, OutboxState> = SortedMap::new();
     let mut changes: SortedMap<&DocId, Change> = SortedMap::new();
@@ -398,9 +398,6 @@ pub(super) fn checkpoint<'a>(
                 moved.last_change += 1;
                 entry.add(moved.last_change, record.stamp.as_deref(), row.as_ref());
             }
-            if row.as_ref().is_some_and(|row| row.kind == Kind::DELETED && record.kind != Kind::DELETED) {
-                continue; // a deletion is final
-            }
             if record.is_forgetting() {
                 entry.reset();
                 outbox.remove(doc);
@@ -410,6 +407,9 @@ pub(super) fn checkpoint<'a>(
                     moved.deleted.push(old.number);
                 }
                 continue;
+            }
+            if row.as_ref().is_some_and(|row| row.kind == Kind::DELETED && record.kind != Kind::DELETED) {
+                continue; // a deletion is final
             }
             if record.kind == RESET {
                 let report = Report::of_record(record);
@@ -447,10 +447,15 @@ pub(super) fn checkpoint<'a>(
             let Some(row) = row else {
                 index.remove(doc.as_str())?;
                 places.remove(place_of(doc))?;
+                marks.record(doc.as_str(), Kind::DELETED, authors)?;
+                removed += if was_listed { listing_bytes(doc) } else { 0 };
                 continue;
             };
-            if !was_listed && places.insert(place_of(doc), ())? {
-                return Err(LOST_ROW.into());
+            if !was_listed {
+                if places.insert(place_of(doc), ())? {
+                    return Err(LOST_ROW.into());
+                }
+                added += listing_bytes(doc);
             }
             index.insert(doc.as_str(), row.value(&row.version_bytes()))?;
             reports.release_if_restored(doc.as_str(), &row)?;
@@ -459,7 +464,7 @@ pub(super) fn checkpoint<'a>(
         }
         sums.finish(&index)?;
         marks.save_clock(&mut meta)?;
-        count_free(&mut meta, 0, added)?;
+        count_free(&mut meta, removed, added)?;
         side_tables.apply(&side_records, &mut meta)?;
         meta.insert(feed::rows::END, moved.last_change)?;
         for (doc, outbox) in outbox {
@@ -473,7 +478,12 @@ pub(super) fn checkpoint<'a>(
     Ok(moved)
 }
 
-/// Updates the estimate of the free space: the bytes of content that were removed and not filled again. redb can
+/// About how much room the rows that list a document take, in half-full pages. That is most of what a small document takes.
+fn listing_bytes(doc: &DocId) -> usize {
+    2 * (160 + 3 * doc.as_str().len())
+}
+
+/// Updates the estimate of the free space: the bytes of rows that were removed and not filled again. redb can
 /// tell the exact amount only by reading the whole file.
 pub(super) fn count_free(
     meta: &mut Writable<'_, &'static str, u64>,

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, watch};
 use super::services::Services;
 use super::{Guard, Pending, Storage, Violation};
 use crate::storage::snapshot::Snapshot;
-use crate::storage::{Read, Record, SideRecord, Space};
+use crate::storage::{Read, Record, SideRecord, Space, Stored};
 
 /// How many bytes from the bus may wait for one lane. Further messages are dropped.
 const MAX_UNREAD_BYTES: usize = 16 << 20;
@@ -87,6 +87,9 @@ pub trait SharedStore: Storage + Services + super::trimming::Trimming {
 
     /// About how many documents and tombstones the store has.
     fn estimate_documents(&self) -> Pending<'_, u64>;
+
+    /// Removes documents without leaving tombstones. One that has another kind by now stays.
+    fn remove<'a>(&'a self, docs: &'a [Stored]) -> Pending<'a, ()>;
 
     /// Removes those of these side records that still have these values.
     fn side_remove_unchanged(&self, space: Space, records: Vec<SideRecord>) -> Pending<'_, ()>;

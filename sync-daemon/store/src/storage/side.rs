@@ -31,6 +31,8 @@ pub enum Space {
     MemberTable = 12,
     /// Whether an app may write the documents that it has opened.
     Rights = 13,
+    /// What a daemon needs to delete prefixes: how far others have confirmed its edits, and when each folder was last written.
+    Prefixes = 14,
 }
 
 impl Space {

@@ -213,6 +213,32 @@ export const PROMISES = {
     },
   },
 
+  'the deletion of a prefix crosses it both ways, and the edits that it drops are kept': {
+    async check(link) {
+      const { hub, site } = link
+      for (const name of ['orders/1', 'orders/2', 'drafts/1']) {
+        await hub.backend.put(name, { table: 4 })
+        await site.untilHas(name)
+      }
+      await link.whileApart({
+        atHub: () => hub.succeed('delete', '--prefix', 'orders/'),
+        atSite: () => site.backend.put('orders/3', { table: 5 }),
+      })
+      await site.until('keeps a copy', async () => (await site.status()).dropped_copies > 0)
+      await site.until('has removed the documents', async () => (await site.status()).documents === 1)
+      assert.deepEqual((await site.backend.json('docs?dropped=true')).copies.map(({ name }) => name), ['orders/3'])
+      assert.equal((await site.backend.tryPut('orders/4', {})).status, 410)
+
+      await site.succeed('delete', '--prefix', 'drafts/')
+      await hub.until('has the deletion', async () => await hub.find('drafts/1') === 410)
+      await site.succeed('reuse', '--prefix', 'orders/')
+      await site.backend.put('orders/1', { table: 6 })
+      await hub.untilHas('orders/1')
+      assert.deepEqual(await hub.backend.json('doc/orders/1'), { table: 6 })
+      assert.equal(await count(hub, ''), 1)
+    },
+  },
+
   'attachments cross it': {
     async check({ hub, site }) {
       await attach(hub, site, 'files/down', randomBytes(300_000))

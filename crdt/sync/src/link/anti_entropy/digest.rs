@@ -1,16 +1,18 @@
 //! Digests: one hash over the versions of all documents that both sides of a link want. Each side sends one
 //! when the link comes up and periodically afterwards. A digest that differs starts a search.
 
+use crdt_core::VersionVector;
 use crdt_core::codec::{Encode, Writer};
 
 use crate::docs::Docs;
 use crate::frame::{Digest, Frame};
-use crate::index::Item;
+use crate::index::{Item, VersionHash};
 use crate::link::handshake::Handshake;
+use crate::link::leftovers::Leftovers;
 use crate::link::scope::Scope;
 use crate::link::summaries::MAX_LISTED;
 use crate::link::{Capabilities, Wire};
-use crate::{Config, DocId, Document, Millis};
+use crate::{Config, DocId, Document, Kind, Millis};
 
 /// How many frames of a peer may wait for a scoped index. Dropping more is harmless, because the next round
 /// finds the same differences.
@@ -169,10 +171,12 @@ impl DigestExchange {
     }
 }
 
-/// A hash over the names and versions of all non-empty documents that both sides of a link want.
+/// A hash over the names and versions of all non-empty documents that both sides of a link want. It counts the peer's
+/// `leftovers` as if they were here.
 pub(crate) fn digest<D: Document>(
     scope: &Scope,
     handshake: &Handshake,
+    leftovers: Option<&Leftovers>,
     docs: &mut Docs<D>,
     config: &Config,
 ) -> [u8; 16] {
@@ -182,31 +186,43 @@ pub(crate) fn digest<D: Document>(
     let covered = if is_scoped { scope.accepted_names(ours.meet(scope.interest())).fingerprint() } else { 0 };
     let hidden = scope.hidden().filter(|doc| ours.includes(doc));
     let hidden: Vec<Item> = hidden.filter_map(|doc| docs.item(doc)).collect();
+    let leftovers = leftovers.filter(|_| !D::IS_CLIENT_ONLY).into_iter().flat_map(Leftovers::iter);
+    let leftovers =
+        leftovers.filter(|(doc, _, version)| !version.is_empty() && ours.includes(doc) && scope.wants(doc));
     let [first, second] = match docs.index_for(scope.compared(config)) {
-        Some(index) => [index.fingerprint_with(&[], &hidden), covered],
-        None => hash_each(
-            &scope.shared_docs(docs, ours),
-            docs,
-            covered,
-            handshake.supports(Capabilities::SUMMARIES),
-        ),
+        Some(index) => {
+            let added = leftovers.map(|(doc, kind, version)| Item::new(doc, kind, VersionHash::of(version)));
+            [index.fingerprint_with(&Vec::from_iter(added), &hidden), covered]
+        }
+        None => {
+            let shared = scope.shared_docs(docs, ours);
+            let here =
+                shared.iter().filter_map(|doc| docs.get(doc).map(|slot| (doc, slot.kind(), slot.version())));
+            let mut all = Vec::from_iter(here);
+            if !D::IS_CLIENT_ONLY {
+                for leftover in leftovers {
+                    all.push(leftover);
+                }
+                all.sort_by_key(|(doc, ..)| *doc);
+            }
+            hash_each(&all, covered, handshake.supports(Capabilities::SUMMARIES))
+        }
     };
     (u128::from(first) << 64 | u128::from(second)).to_be_bytes()
 }
 
 /// Hashes the shared documents one by one, for links that share too few to keep an index.
-fn hash_each<D: Document>(shared: &[DocId], docs: &Docs<D>, covered: u64, summarizes: bool) -> [u64; 2] {
+fn hash_each(shared: &[(&DocId, Kind, &VersionVector)], covered: u64, summarizes: bool) -> [u64; 2] {
     let mut hashes = [0xcbf2_9ce4_8422_2325u64, 0x6c62_272e_07bb_0142 ^ covered];
-    for doc in shared {
-        let Some(slot) = docs.get(doc).filter(|slot| !slot.version().is_empty()) else { continue };
+    for (doc, kind, version) in shared.iter().filter(|(.., version)| !version.is_empty()) {
         let mut w = Writer::new();
         w.str(doc.as_str());
-        w.u8(slot.kind().0);
-        if summarizes && slot.version().len() > MAX_LISTED {
-            w.raw(&slot.version().fingerprint().to_be_bytes());
+        w.u8(kind.0);
+        if summarizes && version.len() > MAX_LISTED {
+            w.raw(&version.fingerprint().to_be_bytes());
         } else {
-            slot.version().encode(&mut w);
-            for (replica, _) in slot.version().iter() {
+            version.encode(&mut w);
+            for (replica, _) in version.iter() {
                 w.raw(replica.as_bytes());
             }
         }

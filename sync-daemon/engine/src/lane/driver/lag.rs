@@ -168,6 +168,16 @@ impl Lag {
         self.daemons.values_mut().find(|follower| follower.links.contains_key(&link))
     }
 
+    /// The age of the oldest edit that the daemon on a link has not confirmed; 0 if there is none.
+    pub(super) fn oldest_unconfirmed(&mut self, link: LinkId) -> Option<Millis> {
+        let now = self.clock.now();
+        let follower = self.of_link(link)?;
+        follower.collect_answers();
+        let lag = follower.backlog.unconfirmed().lag(now);
+        // The clock has whole milliseconds.
+        Some(lag.ms + Millis::from(lag.events > 0))
+    }
+
     fn add_edit(&mut self, now: Millis, doc: &DocId, events: u64, last: Option<&Span>, from: Option<LinkId>) {
         self.all_edits.add(now, events);
         for follower in self.daemons.values_mut() {

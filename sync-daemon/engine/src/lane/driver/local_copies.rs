@@ -17,6 +17,12 @@ pub(super) struct LocalCopies {
     waiting: Vec<oneshot::Sender<()>>,
 }
 
+impl LocalCopies {
+    pub(super) fn queue_forgetting(&mut self, doc: DocId) {
+        self.forgotten.push(doc);
+    }
+}
+
 fn only(prefix: &str) -> Interest {
     Interest { prefixes: vec![prefix.to_owned()], names: Vec::new() }
 }

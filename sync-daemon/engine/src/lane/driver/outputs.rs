@@ -3,8 +3,10 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use crdt::ReplicaId;
+use crdt::doc::AnyDoc;
+use crdt::sync::deleted_prefixes::is_record;
 use crdt::sync::{Broadcast, DocId, LinkId, Millis, Output, PeerInfo, Role};
+use crdt::{ReplicaId, Replicated};
 use sync_daemon_store::internal::reserved;
 use sync_daemon_store::internal::throttle::warn_throttled;
 use tokio::time::Instant;
@@ -107,6 +109,15 @@ impl Driver {
                 if self.node.is_name_reused(&doc) {
                     self.names.record_reuse(&doc);
                 }
+                if is_record(&doc)
+                    && self.node.config().role == Role::Daemon
+                    && let Some(version) = self.node.version(&doc)
+                {
+                    self.prefixes.merge(&doc, version);
+                }
+                if self.suspects.is_some() && self.node.is_gone(&doc) {
+                    self.suspects.iter().for_each(|suspects| suspects.add(&doc));
+                }
                 self.ids.prolong(&self.node, &doc, &novel);
                 self.trimmer.mark_changed(&self.node, &doc);
                 self.large_values.mark_changed(&self.node, &doc);
@@ -128,7 +139,11 @@ impl Driver {
             }
             Output::Deleted { doc } => {
                 // The tombstone is still in this turn's batch, so the store gets the copy first.
-                if let Some(content) = self.node.take_dropped(&doc) {
+                // Under a deleted prefix, only the app knows which edits a daemon had.
+                let confirmed = self.node.is_gone(&doc).then(|| self.outbox.replicated(&self.node, &doc));
+                let is_confirmed =
+                    |content: &AnyDoc| confirmed.as_ref().is_some_and(|it| it.covers(content.version()));
+                if let Some(content) = self.node.take_dropped(&doc).filter(|content| !is_confirmed(content)) {
                     self.dropped_copies.keep(&doc, content);
                     if let LaneStore::Embedded { has_unsaved_copy, .. } = &mut self.store {
                         *has_unsaved_copy = true;

@@ -59,7 +59,9 @@ impl Driver {
     pub fn is_saved(&self, doc: &DocId, version: &VersionVector) -> bool {
         let deleted = self.node.kind(doc) == Some(Kind::DELETED);
         let version = if deleted { self.node.version(doc).unwrap_or(version) } else { version };
-        let saved = self.node.durable(doc).map_or(version.is_empty(), |durable| durable.covers(version));
+        // A document under a deleted prefix is removed only after it was saved.
+        let saved =
+            self.node.durable(doc).map_or(version.is_empty() || deleted, |durable| durable.covers(version));
         !self.has_store() || saved
     }
 

@@ -187,7 +187,7 @@ impl Driver {
             }
         }
         let Some(follower) = self.store.follower_mut() else { return };
-        let commands = follower.finish_fetch(now, wants, found);
+        let commands = follower.finish_fetch(now, wants, found, self.node.deleted_prefixes());
         for want in wants {
             self.apply_updates(now, &want.doc);
         }
@@ -230,7 +230,9 @@ impl Driver {
     }
 
     fn receive_update(&mut self, now: Millis, doc: &DocId, update: Update) {
-        if let Some(follower) = self.store.follower_mut().filter(|_| self.node.config().carries(doc)) {
+        let is_wanted =
+            self.node.config().carries(doc) && !self.node.deleted_prefixes().is_dead(doc, update.kind);
+        if let Some(follower) = self.store.follower_mut().filter(|_| is_wanted) {
             follower.receive(doc, update);
             self.apply_updates(now, doc);
         }

@@ -64,6 +64,10 @@ impl WriteBatch {
         Some(deltas.into_iter().map(move |delta| Record { doc: doc.clone(), kind, delta, stamp: None }))
     }
 
+    pub(super) fn contains(&self, doc: &DocId) -> bool {
+        self.docs.contains_key(doc)
+    }
+
     pub(super) fn mark_typed(&mut self, doc: DocId) {
         self.typed.insert(doc);
     }

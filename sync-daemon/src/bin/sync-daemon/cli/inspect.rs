@@ -7,7 +7,9 @@ use clap::Args;
 use hyper::{Method, StatusCode};
 use sync_daemon::internal::command::to_pointer;
 use sync_daemon::internal::http;
-use sync_daemon::{BusStatus, Compaction, FleetStatus, LinkStatus, PeerStatus, Status, VersionToken};
+use sync_daemon::{
+    BusStatus, Compaction, ExpiringPrefix, FleetStatus, LinkStatus, PeerStatus, Status, VersionToken,
+};
 
 use super::backup::progress::count;
 use super::client::Client;
@@ -126,6 +128,9 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     if let Some(warning) = describe_dropped(&status) {
         outln!("warning: {warning}")?;
     }
+    for next in status.expiring.iter().take(MAX_EXPIRING) {
+        outln!("{}", describe_expiry(next))?;
+    }
     for warning in &status.copies {
         outln!("warning: {warning}")?;
     }
@@ -184,6 +189,18 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!("compacted {documents} from {bytes_before} B to {bytes_after} B; {waiting} pending")?;
     }
     Ok(SUCCESS)
+}
+
+/// How many of the prefixes that expire next are shown.
+const MAX_EXPIRING: usize = 3;
+
+fn describe_expiry(ExpiringPrefix { prefix, in_ms, .. }: &ExpiringPrefix) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000)];
+    let (unit, size) = units.into_iter().find(|(_, size)| *in_ms >= 2 * size).unwrap_or(("s", 1_000));
+    match in_ms.div_ceil(size) {
+        0 => format!("expires: {prefix}, as soon as this daemon is in sync with a peer"),
+        count => format!("expires: {prefix} in {count} {unit}, unless somebody writes there"),
+    }
 }
 
 /// Says which dropped copies a daemon keeps, if any.

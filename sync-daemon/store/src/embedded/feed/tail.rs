@@ -48,6 +48,10 @@ impl Recent {
 
     /// Applies a record by the same rules as a checkpoint.
     fn add(&mut self, record: &Record, number: u64) {
+        if record.is_forgetting() {
+            *self = Recent { is_complete: true, is_reset: true, ..Recent::new(record, number) };
+            return;
+        }
         let entry = &mut self.entry;
         entry.latest = number;
         if entry.kind == Kind::DELETED && record.kind != Kind::DELETED {

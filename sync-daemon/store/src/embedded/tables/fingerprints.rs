@@ -134,7 +134,11 @@ impl<'tx> Sums<'tx> {
             }
         }
         for (key, total) in self.totals {
-            self.sums.insert(key, (total.count as u64, total.sum))?;
+            if total.count == 0 {
+                self.sums.remove(key)?;
+            } else {
+                self.sums.insert(key, (total.count as u64, total.sum))?;
+            }
         }
         for (lane, sketch) in self.sketched.into_iter().filter_map(|(lane, sketch)| Some((lane, sketch?))) {
             self.sketches.insert(lane, &sketch.to_bytes()[..])?;

@@ -19,6 +19,10 @@ pub(crate) fn disk(dir: &Path) -> Disk {
     DISKS.with_borrow_mut(|disks| disks.entry(dir.to_owned()).or_default().clone())
 }
 
+pub(crate) fn insert(dir: &Path, disk: Disk) {
+    DISKS.with_borrow_mut(|disks| disks.insert(dir.to_owned(), disk));
+}
+
 pub(crate) fn replace(dir: &Path, next: impl FnOnce(&Disk) -> Disk) {
     DISKS.with_borrow_mut(|disks| {
         if let Some(disk) = disks.get_mut(dir) {

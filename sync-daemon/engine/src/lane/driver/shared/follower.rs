@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
+use crdt::sync::deleted_prefixes::DeletedPrefixes;
 use crdt::sync::{Broadcast, DocId, Document, Interest, Kind, Millis};
 use crdt::{Delta, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
@@ -602,8 +603,10 @@ impl Follower {
         &mut self,
         now: Millis,
         wants: &[Want],
-        found: Vec<(DocId, Update)>,
+        mut found: Vec<(DocId, Update)>,
+        prefixes: &DeletedPrefixes,
     ) -> Vec<Command> {
+        found.retain(|(doc, update)| !prefixes.is_dead(doc, update.kind));
         let (mut purposes, mut found) =
             (self.fetching.take().unwrap_or_default(), SortedMap::from_iter(found));
         let (mut has_gone_back, mut commands) = (false, Vec::new());
@@ -616,7 +619,10 @@ impl Follower {
             if seq == 0 {
                 self.damage.record(doc, seq, None);
             }
-            if seq < *known {
+            // The rows of a deleted prefix disappear on purpose.
+            if seq < *known && prefixes.is_dead(doc, Kind::DOC) {
+                self.set.forget_commits(doc);
+            } else if seq < *known {
                 has_gone_back = true;
                 self.doubt(now, doc);
             }
@@ -641,6 +647,15 @@ impl Follower {
             self.queries.report_lost_commit();
         }
         commands
+    }
+
+    /// Forgets the numbers of the commits to the dead documents that the node no longer has.
+    pub(in crate::lane::driver) fn forget_dead_commits(&mut self, node: &Node) {
+        for doc in self.set.all_docs() {
+            if node.deleted_prefixes().is_dead(&doc, Kind::DOC) && node.version(&doc).is_none() {
+                self.set.forget_commits(&doc);
+            }
+        }
     }
 
     pub(super) fn check_now(&mut self) {

@@ -344,6 +344,17 @@ impl WorkingSet {
         sweep
     }
 
+    /// Goes on following a document as if the store had nothing of it.
+    pub(super) fn forget_commits(&mut self, doc: &DocId) {
+        let Some(Tracked { demand, subscription, is_current, refreshes, .. }) = self.docs.remove(doc) else {
+            return;
+        };
+        for (_, reply) in refreshes {
+            let _ = reply.send(());
+        }
+        self.docs.insert(doc.clone(), Tracked { demand, subscription, is_current, ..Tracked::default() });
+    }
+
     pub(super) fn forget(&mut self, doc: &DocId) {
         self.docs.remove(doc);
     }

@@ -130,6 +130,11 @@ pub(super) struct Settings {
     #[arg(long, value_name = "PREFIX=PERIOD", env = "SYNC_RETENTION", value_delimiter = ',')]
     #[arg(value_parser = retention, help_heading = STORAGE)]
     pub(super) retention: Vec<(String, Duration)>,
+    /// Delete each folder under a prefix that nobody has written to for a period, on ALL daemons and apps, such as
+    /// readings/=90d or receipts/*/*/=90d. A * stands for the name of one folder. Can be repeated [default: keep all documents]
+    #[arg(long, value_name = "PREFIX=PERIOD", env = "SYNC_EXPIRE", value_delimiter = ',')]
+    #[arg(value_parser = expiry, help_heading = STORAGE)]
+    pub(super) expire: Vec<(String, Duration)>,
 
     /// Sync with the daemon at ws://host:port or wss://host, or with each one if the name has several addresses. This
     /// daemon's own address is ignored. Can be repeated
@@ -289,6 +294,19 @@ fn retention(text: &str) -> Result<(String, Duration), String> {
     let period =
         if period.trim() == "forever" { Duration::MAX } else { crate::input::duration(period.trim())? };
     Ok((names, period))
+}
+
+/// Parses a pattern of folders and their period, such as `readings/*/=90d`. Its last `*/` or `/` may be left out.
+fn expiry(text: &str) -> Result<(String, Duration), String> {
+    let (folders, period) = text.rsplit_once('=').ok_or("expected PREFIX=PERIOD, such as readings/*/=90d")?;
+    let mut pattern = folders.trim().to_owned();
+    if pattern.ends_with('*') {
+        pattern.push('/');
+    } else if pattern.ends_with('/') && !pattern.ends_with("*/") {
+        pattern.push_str("*/");
+    }
+    sync_daemon::internal::check_pattern(&pattern)?;
+    Ok((pattern, crate::input::duration(period.trim())?))
 }
 
 /// Formats a prefix and its period as [`retention`] parses them.

@@ -37,6 +37,7 @@ impl Config {
         values.set("listen", [settings.listen.to_string()]);
         values.set("data-dir", &peer.data_dir);
         values.set("retention", options.retention.iter().map(format_retention));
+        values.set("expire", options.expire.iter().map(format_retention));
         // A reload then notices a new token in the same file.
         values.set("access-token", peer.credentials.access_token.iter().map(ToString::to_string));
         if values.compare_sources("access-token", "access-token-file").is_gt() {
@@ -164,6 +165,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     options.yjs_keep_deleted =
         prefixes.collect::<Result<_, _>>().map_err(|error| values.invalid("yjs-keep-deleted", error))?;
     options.retention = retention(&settings.retention).map_err(|error| values.invalid("retention", error))?;
+    options.expire = retention(&settings.expire).map_err(|error| values.invalid("expire", error))?;
     if let Some(url) = settings.public_url.as_ref().filter(|url| !url.is_empty()) {
         http::check_address(url).map_err(|error| values.invalid("public-url", error))?;
         options.public_url = Some(url.clone());

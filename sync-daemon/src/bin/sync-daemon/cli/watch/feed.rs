@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Context;
 use hyper::{Method, StatusCode};
 use serde_json::json;
-use sync_daemon::feed::{Change, ChangeKind, ChangePage};
+use sync_daemon::feed::{Change, ChangePage};
 use sync_daemon::internal::http;
 
 use super::Printer;
@@ -98,7 +98,7 @@ impl Watcher {
 }
 
 fn to_line(change: &Change) -> String {
-    let kind = if change.change == ChangeKind::Deleted { "" } else { &change.kind };
+    let kind = if change.kind == "deleted" { "" } else { &change.kind };
     format!("{:<7}  {kind:<9}  {}", change.change.as_str(), change.doc)
 }
 
