@@ -122,6 +122,19 @@ class Daemon:
         for write in writes:
             write.result()
 
+    def delete_prefix(self, prefix: str) -> None:
+        status, answer = self.call("DELETE", f"/v1/docs?prefix={prefix}")
+        if status >= 300:
+            raise RuntimeError(f"deleting {prefix}: {status} {answer.decode()}")
+
+    def deleted_prefixes(self) -> int:
+        return int(self._status()["deleted_prefixes"])
+
+    def disk_megabytes(self) -> float:
+        """What the data directory takes. A file that is renamed meanwhile makes `du` fail, but it still prints the sum."""
+        done = subprocess.run(["du", "-sB1", self._name], capture_output=True, check=False)
+        return int(done.stdout.split()[0]) / 1e6
+
     def has(self, name: str, document: bytes) -> bool:
         status, answer = self.call("GET", f"/v1/doc/{name}")
         return status == 200 and json.loads(answer) == json.loads(document)

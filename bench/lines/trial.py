@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import astuple, dataclass
 from functools import partial
 
+import deletion
 import fast
 import gossip
 import idle
@@ -17,7 +18,7 @@ import slow
 
 GOSSIP_SITES = [5, 10, 30]
 # These measure CPU, so their trials run one at a time.
-BUSY_SCENARIOS = ("loopback", "gossip", "first-sync")
+BUSY_SCENARIOS = ("loopback", "gossip", "first-sync", "deleted", "expiring")
 
 
 def scenarios(kind: str, settings: idle.Settings) -> dict[str, list[Callable[[str], dict[str, float]]]]:
@@ -45,6 +46,8 @@ def scenarios(kind: str, settings: idle.Settings) -> dict[str, list[Callable[[st
             partial(gossip.small_writes, count=10, is_mesh=False),
         ],
         "first-sync": [gossip.first_sync],
+        "deleted": [deletion.deleted],
+        "expiring": [deletion.expiring],
         "idle-mesh": [partial(member.idle, settings, count=count) for count in [10, 30]],
         "idle": [partial(variant, settings) for variant in [idle.alone, idle.among_sites, idle.watched, idle.paired]],
         "idle-metered": [partial(idle.metered, settings)],

@@ -1,5 +1,6 @@
 //! Clusters of daemons in simulated time, which `daemon-sim` runs.
 
+mod deletion;
 mod ledger;
 mod node;
 mod scenario;

@@ -1,14 +1,16 @@
 //! One cluster from beginning to end: a graph, faults, and what came of it. All of it follows from the seed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use sync_daemon::simulation;
 use turmoil::{Builder, Sim};
 
-use super::ledger::Shared;
+use super::deletion::Deletion;
+use super::ledger::{Edit, Shared};
 use super::node::{dir, life, name};
 
 /// A simulated tick: messages and timers are as exact as this.
@@ -49,6 +51,8 @@ enum Fault {
     PowerCut(usize),
     /// A disk that fails soon; its machine loses power later.
     BadDisk(usize),
+    /// A machine that is backed up now, and is put back to that backup later.
+    Restored(usize),
 }
 
 struct Cluster<'a> {
@@ -59,6 +63,8 @@ struct Cluster<'a> {
     /// What goes on, and until when.
     active: Vec<(Duration, Fault)>,
     faults: BTreeMap<&'static str, u64>,
+    /// For each machine that has a backup, the edits that were durable when it was made.
+    backups: BTreeMap<usize, BTreeSet<Edit>>,
     ledger: Shared,
 }
 
@@ -81,6 +87,7 @@ pub fn run(seed: u64, story: bool) -> Outcome {
         .enable_random_order()
         .rng_seed(seed);
     let ledger = Shared::default();
+    ledger.borrow_mut().deletion = Deletion::plan(nodes, LOAD, &mut rng);
     let mut sim = builder.build();
     for i in 0..nodes {
         // The one with the greater number dials.
@@ -95,6 +102,7 @@ pub fn run(seed: u64, story: bool) -> Outcome {
         edges,
         active: Vec::new(),
         faults: BTreeMap::new(),
+        backups: BTreeMap::new(),
         ledger: Rc::clone(&ledger),
     };
     let settled = cluster.play();
@@ -125,6 +133,11 @@ pub fn run(seed: u64, story: bool) -> Outcome {
     }
 }
 
+/// Where the backup of a machine is.
+fn backup_dir(i: usize) -> PathBuf {
+    dir(i).with_extension("backup")
+}
+
 /// A random connected graph; each edge has the smaller node first.
 fn graph(nodes: usize, rng: &mut fastrand::Rng) -> Vec<(usize, usize)> {
     let mut edges: Vec<(usize, usize)> = (1..nodes).map(|b| (rng.usize(..b), b)).collect();
@@ -153,10 +166,11 @@ impl Cluster<'_> {
         self.say("the faults end");
         while self.sim.elapsed() < peace + SETTLE_WITHIN {
             self.step()?;
-            if self.ledger.borrow().agree(self.nodes) {
+            // A daemon hides a deleted prefix at once, and makes its dropped copies a little later.
+            if self.ledger.borrow().agree(self.nodes) && self.ledger.borrow().check().is_ok() {
                 let took = self.sim.elapsed() - peace;
                 self.say(&format!("all agree after {took:?}"));
-                return self.ledger.borrow().check().map(|()| took);
+                return Ok(took);
             }
         }
         self.ledger.borrow().check()?;
@@ -175,7 +189,7 @@ impl Cluster<'_> {
 
     fn is_down(&self, node: usize) -> bool {
         let down = |fault: &Fault| match fault {
-            Fault::Killed(i) | Fault::PowerCut(i) | Fault::BadDisk(i) => *i == node,
+            Fault::Killed(i) | Fault::PowerCut(i) | Fault::BadDisk(i) | Fault::Restored(i) => *i == node,
             _ => false,
         };
         self.active.iter().any(|(_, fault)| down(fault))
@@ -192,16 +206,19 @@ impl Cluster<'_> {
     fn begin_fault(&mut self) {
         let (a, b) = self.edges[self.rng.usize(..self.edges.len())];
         let node = self.rng.usize(..self.nodes);
-        let (what, fault) = match self.rng.u8(0..8) {
+        let (what, fault) = match self.rng.u8(0..9) {
             0 => ("partitions", Fault::Partition(a, b)),
             1 => ("one-way links", Fault::OneWay(a, b)),
             2 | 3 => ("held links", Fault::Hold(a, b)),
             4 | 5 => ("kills", Fault::Killed(node)),
             6 => ("power cuts", Fault::PowerCut(node)),
+            7 => ("restored backups", Fault::Restored(node)),
             _ => ("bad disks", Fault::BadDisk(node)),
         };
         let busy = match fault {
             Fault::Partition(..) | Fault::OneWay(..) | Fault::Hold(..) => self.is_troubled(a, b),
+            // The laws need the deletion, which the only daemon that has it could lose in a restore.
+            Fault::Restored(i) if i == self.ledger.borrow().deletion.node() => true,
             _ => self.is_down(node),
         };
         if busy {
@@ -223,6 +240,10 @@ impl Cluster<'_> {
                 simulation::fail_soon(&dir(i), self.rng.u64(..40));
                 self.ledger.borrow_mut().failing.insert(i);
             }
+            Fault::Restored(i) => {
+                simulation::copy_disk(&dir(i), &backup_dir(i));
+                self.backups.insert(i, self.ledger.borrow().durable.clone());
+            }
         }
         let until = self.sim.elapsed() + Duration::from_millis(self.rng.u64(100..6_000));
         *self.faults.entry(what).or_default() += 1;
@@ -243,6 +264,13 @@ impl Cluster<'_> {
                     self.ledger.borrow_mut().failing.remove(&i);
                     simulation::cut_power(&dir(i));
                     self.sim.crash(name(i));
+                    self.sim.bounce(name(i));
+                }
+                Fault::Restored(i) => {
+                    simulation::kill(&dir(i));
+                    self.sim.crash(name(i));
+                    simulation::copy_disk(&backup_dir(i), &dir(i));
+                    self.ledger.borrow_mut().restore(i, &self.backups[&i]);
                     self.sim.bounce(name(i));
                 }
             }
