@@ -30,6 +30,8 @@ const REUSE: &str = "reused";
 const FLOOR: ReplicaId = ReplicaId::from_u128(0xded3 << 96);
 /// The upper half of the entries that say what a deleter had. The lower half is a fingerprint of that.
 const SEEN: u128 = 0xded4 << 96;
+/// The entry with the highest floor whose deleter had synced the prefix with another daemon.
+const SHARED: ReplicaId = ReplicaId::from_u128(0xded6 << 96);
 
 /// What the deleted prefixes mean for a document.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,6 +63,16 @@ impl Deletion {
     /// Whether documents can be written under the prefix again.
     pub fn is_reused(&self) -> bool {
         self.reused_up_to == self.floor()
+    }
+
+    /// Whether the record of the last deletion has arrived, and not only that of its reuse.
+    pub fn has_record(&self) -> bool {
+        floor_in(&self.version) == self.floor()
+    }
+
+    /// Whether the last deleter had ever synced the prefix with another daemon. If not, it may have meant only its own documents.
+    pub fn is_shared(&self) -> bool {
+        self.version.get(SHARED) >= self.floor().into()
     }
 
     /// Whether the documents that some deleter had under the prefix had exactly this fingerprint.
@@ -175,8 +187,17 @@ pub fn deleted_by(record: &DocId) -> Option<&str> {
 }
 
 /// The record that deletes a prefix up to a floor. `fingerprint` is that of the documents which the deleter has there.
-pub fn deletion_record(prefix: &str, floor: u32, fingerprint: u64) -> Option<(DocId, Delta)> {
-    record(prefix, DELETION, &[(FLOOR, floor.into()), (seen(fingerprint), 1)])
+pub fn deletion_record(
+    prefix: &str,
+    floor: u32,
+    fingerprint: u64,
+    is_shared: bool,
+) -> Option<(DocId, Delta)> {
+    let mut entries = vec![(FLOOR, floor.into()), (seen(fingerprint), 1)];
+    if is_shared {
+        entries.push((SHARED, floor.into()));
+    }
+    record(prefix, DELETION, &entries)
 }
 
 /// The record that reuses a prefix which was deleted up to a floor.
@@ -249,7 +270,7 @@ mod tests {
         let mut table = DeletedPrefixes::default();
         for &(prefix, floor, is_reuse) in steps {
             let record =
-                if is_reuse { reuse_record(prefix, floor) } else { deletion_record(prefix, floor, 7) };
+                if is_reuse { reuse_record(prefix, floor) } else { deletion_record(prefix, floor, 7, true) };
             let (id, delta) = record.unwrap();
             table.merge(&id, &delta.spans.iter().map(|span| (span.replica, span.to)).collect());
         }

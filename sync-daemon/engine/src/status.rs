@@ -553,19 +553,24 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
 /// Counts the documents of a lane without the parts of attachments, which its node takes for documents too.
 #[derive(Default)]
 pub(crate) struct DocumentCount {
-    with_parts: usize,
+    with_parts: Option<usize>,
     parts: usize,
 }
 
 impl DocumentCount {
     pub(crate) fn of(&mut self, node: &Node<AnyDoc>) -> usize {
         // Counting the parts reads their names from disk, so it is repeated only when the total has changed.
-        if self.with_parts != node.doc_count() {
+        if self.with_parts != Some(node.doc_count()) {
             let parts = Interest { prefixes: vec![reserved::MARK.into()], names: Vec::new() };
             self.parts = node.index_of(&parts).len();
-            self.with_parts = node.doc_count();
+            self.with_parts = Some(node.doc_count());
         }
-        self.with_parts.saturating_sub(self.parts)
+        node.doc_count().saturating_sub(self.parts)
+    }
+
+    /// After a removal, the same total can have another share of parts.
+    pub(crate) fn record_removal(&mut self) {
+        self.with_parts = None;
     }
 }
 

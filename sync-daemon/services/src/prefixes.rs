@@ -15,6 +15,7 @@ use sync_daemon_engine::internal::documents::Documents;
 use sync_daemon_engine::internal::peers::Peers;
 use sync_daemon_engine::internal::tasks::Tasks;
 use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::internal::reserved;
 
 use crate::changes::Feed;
 use crate::jobs::Jobs;
@@ -44,6 +45,18 @@ pub async fn count(documents: &Documents, prefix: &str) -> Result<usize, PeerErr
     Ok(Survey::of(documents, prefix).await?.count)
 }
 
+/// Whether this daemon has nothing under a prefix, not even a tombstone.
+async fn is_empty(documents: &Documents, prefix: &str) -> Result<bool, PeerError> {
+    let table = documents.prefixes().table();
+    let mut scan = Scan::new(documents, reserved::extend(&only(prefix)));
+    while let Some(page) = scan.next_page().await? {
+        if page.iter().any(|stored| !table.is_dead(&stored.doc, stored.kind)) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// Deletes all documents under a prefix, and returns how many of them this daemon had. They are removed in the background.
 pub async fn delete(documents: &Documents, feed: &Feed, prefix: &str) -> Result<usize, PeerError> {
     check(documents, prefix).await?;
@@ -65,7 +78,8 @@ pub async fn delete(documents: &Documents, feed: &Feed, prefix: &str) -> Result<
     for doc in survey.reused.iter().filter(|doc| doc.generation() >= floor) {
         documents.delete(doc).await?;
     }
-    let record = deleted_prefixes::deletion_record(prefix, floor, survey.total.fingerprint());
+    let is_shared = confirmed::is_shared(documents, prefix).await?;
+    let record = deleted_prefixes::deletion_record(prefix, floor, survey.total.fingerprint(), is_shared);
     let (id, delta) = record.ok_or_else(|| invalid(prefix, "it is not a folder"))?;
     confirmed::record_deletion(documents, prefix, cursor).await?;
     documents.write_record(&id, delta).await?;

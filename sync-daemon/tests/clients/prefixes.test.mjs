@@ -73,6 +73,9 @@ describe('a deleted prefix', { concurrency: 2 }, () => {
       assert.match(late.body.detail, /the prefix teams\/acme\/ was deleted/)
     }
     assert.equal((await backend.request('POST', 'reuse/teams/acme/0')).status, 410)
+    assert.equal((await backend.request('POST', 'attachments/teams/acme/0', { 'content-type': 'text/plain' }, 'late')).status, 410)
+    await assert.rejects(site.command('put', 'teams/acme/new', 'a=1'), /the prefix teams\/acme\/ was deleted/)
+    await assert.rejects(site.command('edit', 'teams/acme/new', 'body', '--append', 'late'), /deleted/)
     for (const query of ['', '&prefix=teams/', '&prefix=teams/acme/1']) {
       const { changes } = await backend.json(`changes?cursor=${cursor}${query}`)
       assert.deepEqual(changes.map(({ doc, kind, change }) => [doc, kind, change]), [['teams/acme/', 'prefix', 'deleted']])
@@ -164,6 +167,40 @@ describe('a deleted prefix', { concurrency: 2 }, () => {
     assert.deepEqual((await status(site)).deletion_conflicts, [])
   })
 
+  test('leaves the link of a returning site idle', async t => {
+    const hub = await Daemon.start(t)
+    const site = await Daemon.start(t, '--peer', hub.url)
+    const sent = async () => (await status(site)).daemon_traffic.control_out
+    for (let round = 0; round < 8; round++) {
+      await fill(new Backend(site), `${round}/`, 5)
+      await untilAgree(hub, site)
+      await site.stop('SIGTERM')
+      await hub.command('delete', '--prefix', `${round}/`)
+      await site.start()
+      await untilCounts(site, 0)
+      await untilAgree(hub, site)
+      await sleep(300)
+      assert.ok(await sent() < 500, `${await sent()} frames in round ${round}`)
+    }
+  })
+
+  test('by a daemon that has never been linked leaves the others their documents as dropped copies', async t => {
+    const hub = await Daemon.start(t)
+    const site = await Daemon.start(t, '--peer', hub.url)
+    await fill(new Backend(site), 'receipts/', 20)
+    await untilAgree(hub, site)
+    // Each notes what the other has confirmed within about two seconds.
+    await sleep(4000)
+    const newcomer = await Daemon.start(t)
+    await new Backend(newcomer).put('receipts/test', {})
+    await newcomer.command('delete', '--prefix', 'receipts/')
+    await newcomer.stop('SIGTERM')
+    await newcomer.start(['--peer', hub.url])
+    for (const daemon of [hub, site]) await until('all are kept', async () => (await status(daemon)).dropped_copies === 20)
+    await promisify(execFile)(site.binary, ['dropped', 'discard', '--prefix', 'receipts/1', '--to', site.url])
+    assert.equal((await status(site)).dropped_copies, 9)
+  })
+
   test('does not come back from a backup, which needs no dropped copies', async t => {
     const hub = await Daemon.start(t)
     const site = await Daemon.start(t, '--peer', hub.url)
@@ -196,14 +233,17 @@ describe('a deleted prefix', { concurrency: 2 }, () => {
 
   test('ends the rooms of Yjs clients', async t => {
     const daemon = await Daemon.start(t)
-    const provider = await synced(hocuspocus(t, daemon, 'acme/room'))
-    provider.doc.getText('text').insert(0, 'hello')
+    const reasons = []
+    const events = { onAuthenticationFailed: ({ reason }) => reasons.push(reason), onClose: ({ event }) => reasons.push(event.reason) }
+    const client = await synced(hocuspocus(t, daemon, 'acme/room', events))
+    client.doc.getText('text').insert(0, 'hello')
     await until('the room is stored', async () => (await names(new Backend(daemon))).length === 1)
     await daemon.command('delete', '--prefix', 'yjs/acme/')
-    provider.doc.getText('text').insert(0, 'late')
+    await until('the idle client is told', () => reasons.some(reason => /deleted/.test(reason)))
+    client.close()
     await untilCounts(daemon, 0)
-    const reasons = []
-    hocuspocus(t, daemon, 'acme/room', { onAuthenticationFailed: ({ reason }) => reasons.push(reason) })
+    reasons.length = 0
+    hocuspocus(t, daemon, 'acme/room', events)
     await until('a client is refused', () => reasons.some(reason => /deleted/.test(reason)))
     assert.equal((await status(daemon)).documents, 0)
   })
@@ -247,6 +287,14 @@ describe('a deleted prefix', { concurrency: 2 }, () => {
     await second.put('old/1', { fresh: true })
     for (const daemon of [members[0], site]) await until('the new document arrives', async () => await find(daemon, 'old/1') === 200)
     assert.deepEqual(await first.json('doc/old/1'), { fresh: true })
+
+    // A member removes the rows some seconds later, and must then leave those of the reuse.
+    await first.put('quick/a', {})
+    await first.succeed('DELETE', 'docs?prefix=quick/')
+    await second.succeed('POST', 'reuse?prefix=quick/')
+    await second.put('quick/c', { fresh: true })
+    await until('the old row is gone', async () => await database.sql("SELECT count(*) FROM sync_names WHERE name = 'quick/a'") === '0', 200)
+    await until('the name leads to the new document', async () => await find(members[0], 'quick/c') === 200)
     assert.equal(await database.sql('SELECT timeline FROM sync_store'), epoch, 'no member has taken the rows for lost')
   })
 })
@@ -265,6 +313,16 @@ describe('--expire', { concurrency: 2 }, () => {
     assert.deepEqual(await names(backend), ['prices/2020/a', 'readings/7/busy/a', 'readings/7/busy/b', 'readings/7/note'])
     await untilCounts(site, 2)
     assert.equal((await status(site)).dropped_copies, 0)
+  })
+
+  test('leaves a folder open that was deleted and reused since its last write', async t => {
+    const daemon = await Daemon.start(t, '--expire', 'readings/*/=3s')
+    const backend = new Backend(daemon)
+    for (const name of ['readings/a/1', 'readings/b/1']) await backend.put(name, {})
+    await backend.succeed('DELETE', 'docs?prefix=readings/a/')
+    await backend.succeed('POST', 'reuse?prefix=readings/a/')
+    await until('the other folder has expired', async () => await find(daemon, 'readings/b/1') === 410)
+    await backend.put('readings/a/2', {})
   })
 
   test('waits while the daemon is cut off from its peers', async t => {

@@ -84,7 +84,7 @@ async fn an_app_cannot_delete_a_prefix_even_with_all_rights() {
     let app = app(hub.address, only("")).await;
     assert!(matches!(app.delete_prefix("notes/").await, Err(PeerError::InvalidPrefix { .. })));
 
-    let (record, delta) = deleted_prefixes::deletion_record("notes/", 1, 0).unwrap();
+    let (record, delta) = deleted_prefixes::deletion_record("notes/", 1, 0, true).unwrap();
     app.apply(&record, Kind::DELETED, delta).await.unwrap();
     // Each lane keeps its order, so one of these follows the record.
     for n in 0..100 {
@@ -92,4 +92,15 @@ async fn an_app_cannot_delete_a_prefix_even_with_all_rights() {
     }
     counts(&hub.peer, 100).await;
     assert_eq!(hub.peer.status().await.unwrap().deleted_prefixes, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_app_is_not_told_that_a_dropped_edit_is_durable() {
+    let hub = Server::start().await;
+    hub.peer.delete_prefix("jobs/old/").await.unwrap();
+    let app = Peer::start(jobs_app(&[url(&hub.peer)])).await.unwrap();
+    let job = id("jobs/old/1");
+    let written = app.transact(&job, |tx| tx.put("late", 1)).await.unwrap();
+    let durable = app.wait_durable(&job, &written.version).await;
+    assert!(matches!(durable, Err(PeerError::Open(OpenError::Deleted))), "{durable:?}");
 }

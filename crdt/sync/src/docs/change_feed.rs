@@ -48,6 +48,13 @@ impl ChangeFeed {
         }
     }
 
+    /// Drops a document that no longer exists, so that no peer has to be told about it.
+    pub(super) fn remove(&mut self, doc: &DocId) {
+        if let Some(position) = self.positions.remove(doc) {
+            self.order.remove(&position);
+        }
+    }
+
     /// The documents that changed after a position, in order; `None` if the feed does not cover that
     /// position.
     pub(crate) fn since(&self, position: u64) -> Option<impl Iterator<Item = (u64, &DocId)>> {

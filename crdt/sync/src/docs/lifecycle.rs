@@ -112,6 +112,9 @@ impl<D: Document> Docs<D> {
         self.unindex(id);
         let slot = self.remove_slot(id)?;
         self.cache.resize(slot.memory(), 0);
+        if !D::IS_CLIENT_ONLY && self.deleted_prefixes().is_dead(id, slot.kind()) {
+            self.feed.remove(id);
+        }
         Some(slot)
     }
 

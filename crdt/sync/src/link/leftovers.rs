@@ -3,6 +3,9 @@
 //! An earlier release keeps such documents for good, and offers them whenever the digests differ. So a daemon remembers their
 //! versions for as long as the link lasts, and counts them in its digest. The range index does not have them, so each search
 //! would list them all again, and searches become rare while there are any.
+//!
+//! A daemon of this release removes such documents by itself. Two of them must not answer each other's answers, so each sends
+//! a [notice](NOTICE) before its first answer, and the other then ignores its dead documents.
 
 use crdt_core::VersionVector;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
@@ -40,6 +43,9 @@ pub(crate) struct Leftovers {
     has_grown: bool,
     unequal_digests: u32,
     is_search_paused: bool,
+    /// Between daemons: whether this side and the peer have sent a notice.
+    has_told: bool,
+    is_told: bool,
 }
 
 impl Leftovers {
@@ -63,6 +69,14 @@ impl Leftovers {
 
     pub(crate) fn is_search_paused(&self) -> bool {
         self.is_search_paused
+    }
+
+    /// Handles the notice of another daemon, which needs no answers because it knows deleted prefixes.
+    pub(crate) fn handle_notice(&mut self) {
+        self.is_told = true;
+        self.to_answer.clear();
+        self.to_tell.clear();
+        self.clear();
     }
 
     /// Allows a search after the next digest, because the peer wants other documents.
@@ -140,7 +154,7 @@ impl Link {
         let limit = if is_client { MAX_FOR_CLIENT } else { MAX_FOR_DAEMON };
         let leftovers = &mut self.leftovers;
         // A peer that does not read its messages must not fill the queue of answers either.
-        if leftovers.to_answer.len() >= limit {
+        if leftovers.is_told || leftovers.to_answer.len() >= limit {
             return;
         }
         let knows = leftovers.add(doc, kind, theirs, limit).is_some_and(Deleted::is_gone);
@@ -151,17 +165,36 @@ impl Link {
         leftovers.to_answer.insert(doc.clone());
     }
 
+    /// Tells an app which of the names that it has subscribed to are under deleted prefixes, if `is_new` selects them. An app
+    /// does not offer a document that it has only opened, so it would otherwise learn that from its first edit.
+    pub(crate) fn queue_notices<D: Document>(&mut self, docs: &Docs<D>, is_new: impl Fn(&DocId) -> bool) {
+        if D::IS_CLIENT_ONLY || !self.handshake.is_client() {
+            return;
+        }
+        for doc in &self.scope.interest().names {
+            let has_room = self.leftovers.to_answer.len() < MAX_FOR_CLIENT;
+            if has_room && matches!(docs.fate(doc), Fate::Deleted(_)) && !is_part(doc) && is_new(doc) {
+                self.leftovers.to_tell.insert(doc.clone());
+                self.leftovers.to_answer.insert(doc.clone());
+            }
+        }
+    }
+
     /// Answers about one dead document.
     pub(crate) fn stage_leftover<D: Document>(&mut self, docs: &Docs<D>) -> Result<(), Fault> {
         let Some(doc) = self.leftovers.to_answer.pop_first() else { return Ok(()) };
         let is_told = self.leftovers.to_tell.remove(&doc);
         let known = self.leftovers.docs.get(&doc).cloned();
         let fate = docs.fate(&doc);
+        let is_first = self.handshake.is_daemon() && !std::mem::replace(&mut self.leftovers.has_told, true);
         if let Fate::Deleted(prefix) = fate
-            && is_told
+            && (is_told || is_first)
         {
             let reason =
                 format!("{NOTICE}{prefix} was deleted with all its documents, and has not been reused");
+            self.wire.stage(&refused_frame(doc.clone(), reason));
+        } else if is_first {
+            let reason = format!("{NOTICE}this document was deleted with its prefix, which has been reused");
             self.wire.stage(&refused_frame(doc.clone(), reason));
         }
         let Some((kind, version)) = known else { return Ok(()) };

@@ -31,6 +31,7 @@ impl<D: Document> Node<D> {
                 link.leftovers.clear();
                 link.digests.expedite(now);
             }
+            link.queue_notices(docs, has_changed);
         }
         self.mark_links_dirty();
     }
@@ -65,6 +66,8 @@ impl<D: Document> Node<D> {
         let soon = now.saturating_add(self.config.have_interval);
         self.links.for_each_wanting(id, None, |link| {
             link.drop_doc(id);
+            // Under steady writing, a link is never idle, and both sides would keep the dead names in its dictionary.
+            link.shrink_dictionary();
             link.digests.expedite(soon);
             self.progress.forget(link.id(), [id]);
         });

@@ -88,6 +88,11 @@ impl<D: Document> Node<D> {
             Frame::Refused { name, reason } if config.role == Role::Client && reason.starts_with(NOTICE) => {
                 self.handle_notice(now, id, &name, &reason)
             }
+            Frame::Refused { reason, .. }
+                if !D::IS_CLIENT_ONLY && link.handshake.is_daemon() && reason.starts_with(NOTICE) =>
+            {
+                link.leftovers.handle_notice()
+            }
             Frame::Refused { name, reason } => {
                 link.handle_refused(name, &reason, docs, &mut self.withheld, outputs)
             }
@@ -218,6 +223,7 @@ impl<D: Document> Node<D> {
         if let Some(link) = self.links.get_mut(&id) {
             link.decisions.confirm(interest);
             link.handle_their_interest(&before, &self.docs, &self.config);
+            link.queue_notices(&self.docs, |doc| !before.includes(doc));
             self.presences.queue_all(now, link, &self.config);
         }
     }

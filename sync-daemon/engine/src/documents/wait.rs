@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crdt::sync::{DocId, Millis, OpenError, QueryTarget, Role};
+use crdt::sync::{Deleted, DocId, Millis, OpenError, QueryTarget, Role};
 use crdt::{ReplicaId, VersionVector};
 use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::embedded::StoreState;
@@ -36,6 +36,12 @@ fn failure(store: &StoreState) -> Option<PeerError> {
 /// Whether a document has passed its name on without ever having these events, so that they may be of its successor.
 fn is_of_successor(driver: &Driver, doc: &DocId, events: &VersionVector) -> bool {
     driver.node.is_name_reused(doc) && driver.node.version(doc).is_some_and(|last| !last.covers(events))
+}
+
+/// Whether an app has dropped these edits because their prefix was deleted. The daemon still acknowledges the tombstone, which
+/// has their events.
+fn is_dropped(driver: &Driver, doc: &DocId, events: &VersionVector) -> bool {
+    driver.node.is_gone(doc) && !Deleted::is_gone(events)
 }
 
 impl Documents {
@@ -161,7 +167,7 @@ impl Documents {
     /// [`PeerError::Stopped`]; [`PeerError::Store`] when a daemon's store has failed or cannot read the document;
     /// [`PeerError::NoStore`] for a daemon without a store; the errors of [`wait_synced`](Self::wait_synced);
     /// [`PeerError::ReadOnly`] when an app may only read the document; [`PeerError::Refused`] when its daemons
-    /// do not accept its edits.
+    /// do not accept its edits; [`OpenError::Deleted`] when it has dropped them because their prefix was deleted.
     pub async fn wait_durable(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
         let wait = |doc: DocId| async move { self.wait_durable_by_id(&doc, version).await };
         self.wait_following(doc, Some(version), wait).await?;
@@ -185,14 +191,19 @@ impl Documents {
             let (id, wanted, seen) = (doc.clone(), version.clone(), Arc::clone(&is_saved));
             self.when_carried(doc, true, move |driver| {
                 if !own {
-                    return driver.is_confirmed(&id, &wanted);
+                    seen.store(!is_dropped(driver, &id, &wanted), Ordering::Relaxed);
+                    return is_dropped(driver, &id, &wanted) || driver.is_confirmed(&id, &wanted);
                 }
                 seen.store(driver.is_saved(&id, &wanted), Ordering::Relaxed);
                 driver.is_decided(&id, &wanted)
             })
             .await?;
             if !own {
-                return Ok(());
+                return if is_saved.load(Ordering::Relaxed) {
+                    Ok(())
+                } else {
+                    Err(OpenError::Deleted.into())
+                };
             }
             self.store().embedded().and_then(|store| failure(store)).map_or(Ok(()), Err)?;
             // Otherwise a full disk ended the wait, and has room again already.
@@ -299,6 +310,7 @@ impl Documents {
             let follows_name = self.follows(&doc.name());
             let hopeless = move |driver: &Driver| match &own {
                 _ if follows_name && is_of_successor(driver, &id, &wanted) => Some(OpenError::Deleted.into()),
+                _ if is_dropped(driver, &id, &wanted) => Some(OpenError::Deleted.into()),
                 // This peer's own disk is all that was asked for, whoever carries the document.
                 Some(store) => failure(store),
                 None if driver.is_decided(&id, &wanted) => {
@@ -326,12 +338,13 @@ impl Documents {
                 stopped?;
             }
             let durability = durability(asked);
+            let (id, wanted) = (doc.clone(), version.clone());
             let end = self.with(doc, move |driver, _| {
                 let durability = durability(driver);
                 if let Some(question) = asked {
                     driver.node.withdraw(question);
                 }
-                let met = concern.is_met(&durability);
+                let met = concern.is_met(&durability) && !is_dropped(driver, &id, &wanted);
                 let error = if met { None } else { hopeless(driver) };
                 error.map_or(Ok((durability, met)), Err)
             });

@@ -10,7 +10,6 @@ use hyper::StatusCode;
 use serde_json::json;
 use sync_daemon_engine::internal::attachments::{AttachmentError, Attachments, FileHash};
 use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_store::internal::error::PeerError;
 
 use super::Auth::Token;
 use super::Method::{Delete, Get, Post, Put};
@@ -74,8 +73,9 @@ fn permitted_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> 
         _ if is_write && request.documents().config().role != Role::Daemon => {
             "only daemons change attachments over HTTP, and this peer is an app"
         }
-        Ok(doc) if is_write && request.documents().check_writable(&doc).is_err() => {
-            return Err(Problem::from(PeerError::Mirrored).into());
+        Ok(doc) if is_write => {
+            request.documents().check_writable(&doc).map_err(Problem::from)?;
+            return readable_doc(request, name);
         }
         _ => return readable_doc(request, name),
     };

@@ -567,6 +567,10 @@ fn exchange_in(
         }
     };
     if driver.node.version(id).is_none() {
+        // A document under a deleted prefix has no tombstone.
+        if driver.node.kind(id) == Some(Kind::DELETED) {
+            return Err(Refusal::not_yjs(Kind::DELETED));
+        }
         let _ = answer.send(handle(&mut YjsDoc::new(ReplicaId::MIN)));
         return Ok(());
     }

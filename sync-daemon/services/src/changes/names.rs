@@ -35,6 +35,12 @@ pub(super) async fn by_name(store: &dyn Storage, changes: Vec<Change>) -> Result
         if change.doc.generation() > generation || !seen.insert(name.clone()) {
             continue;
         }
+        // Under a reused prefix, a name is passed on just before its next write, by a tombstone that deletes nothing.
+        if holder
+            .is_some_and(|holder| Deleted::is_name_reused(&holder.version) && holder.version.total() == 1)
+        {
+            continue;
+        }
         if let Some(holder) = holder.filter(|holder| holder.doc != change.doc) {
             change.change =
                 if holder.kind == Kind::DELETED { ChangeKind::Deleted } else { ChangeKind::Created };

@@ -4,7 +4,8 @@
 //!
 //! - The record has a fingerprint of what the deleter had. If the documents here, up to some moment, have the same one, the
 //!   deleter has seen exactly those.
-//! - While it is linked, a daemon notes how far in its own change feed the other daemons have confirmed its edits.
+//! - While it is linked, a daemon notes how far in its own change feed the other daemons have confirmed its edits. That does not
+//!   count against a deleter that has never synced the prefix, such as a new site that has cleared its test data.
 //!
 //! Where both fail, as after a restore, the document is kept.
 
@@ -66,6 +67,16 @@ pub(super) async fn record_deletion(
         Some(end) => documents.store().side_write(vec![put(DELETED, prefix, &end)]).await,
         None => Ok(()),
     }
+}
+
+/// Whether this daemon has ever synced any part of a prefix with another one.
+pub(super) async fn is_shared(documents: &Documents, prefix: &str) -> Result<bool, PeerError> {
+    if documents.store().exists() && !saved_cursors(documents, CONFIRMED, prefix).await?.is_empty() {
+        return Ok(true);
+    }
+    let overlaps = |carried: &str| carried.starts_with(prefix) || prefix.starts_with(carried);
+    let links = documents.confirmations().await?;
+    Ok(links.values().any(|link| link.carried.outermost().into_iter().any(overlaps)))
 }
 
 /// Drops the notes about a prefix whose documents are all removed.
@@ -172,7 +183,10 @@ impl Evidence {
         deletion: &Deletion,
     ) -> Result<Self, PeerError> {
         // In a fleet, another member drops its notes once it has removed the documents, so those are read first.
-        let cursors = saved_cursors(documents, prefix).await?;
+        let mut cursors = saved_cursors(documents, DELETED, prefix).await?;
+        if deletion.is_shared() {
+            cursors.extend(saved_cursors(documents, CONFIRMED, prefix).await?);
+        }
         let mut changes = Vec::new();
         let mut scan = Scan::new(documents, only(prefix));
         while let Some(page) = scan.next_page().await? {
@@ -217,22 +231,19 @@ fn seen_by_deleter(mut changes: Vec<(Option<u64>, Item)>, deletion: &Deletion) -
 }
 
 /// The saved cursors that concern a prefix, each with the part of the prefix that it is about.
-async fn saved_cursors(documents: &Documents, prefix: &str) -> Result<Vec<(String, Cursor)>, PeerError> {
+async fn saved_cursors(
+    documents: &Documents,
+    section: u8,
+    prefix: &str,
+) -> Result<Vec<(String, Cursor)>, PeerError> {
     let mut cursors = Vec::new();
-    for section in [CONFIRMED, DELETED] {
-        for (key, value) in documents.store().side_scan(Space::Prefixes, &[section], None, usize::MAX).await?
-        {
-            let scope = key.get(1..).and_then(|scope| str::from_utf8(scope).ok());
-            let cursor = str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
-            match scope.zip(cursor) {
-                Some((scope, cursor)) if prefix.starts_with(scope) => {
-                    cursors.push((prefix.to_owned(), cursor))
-                }
-                Some((scope, cursor)) if scope.starts_with(prefix) => {
-                    cursors.push((scope.to_owned(), cursor))
-                }
-                _ => {}
-            }
+    for (key, value) in documents.store().side_scan(Space::Prefixes, &[section], None, usize::MAX).await? {
+        let scope = key.get(1..).and_then(|scope| str::from_utf8(scope).ok());
+        let cursor = str::from_utf8(&value).ok().and_then(|text| text.parse().ok());
+        match scope.zip(cursor) {
+            Some((scope, cursor)) if prefix.starts_with(scope) => cursors.push((prefix.to_owned(), cursor)),
+            Some((scope, cursor)) if scope.starts_with(prefix) => cursors.push((scope.to_owned(), cursor)),
+            _ => {}
         }
     }
     Ok(cursors)

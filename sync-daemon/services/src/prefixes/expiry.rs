@@ -223,7 +223,9 @@ impl Job {
         if self.read_feed().await?.contains(prefix) {
             return Ok(());
         }
-        if self.documents.prefixes().table().closing(prefix).is_none() {
+        // An empty folder was deleted since its last write, and may have been reused for the next one.
+        let is_open = self.documents.prefixes().table().closing(prefix).is_none();
+        if is_open && !super::is_empty(&self.documents, prefix).await? {
             match super::delete(&self.documents, &self.feed, prefix).await {
                 Ok(_) => {}
                 // Another attempt would fail too, and would keep the other folders from their turn.

@@ -79,6 +79,10 @@ async fn remove_new(
         documents.flush_store().await?;
         for (prefix, deletion) in table.iter().filter(|(prefix, deletion)| done.get(prefix) != Some(deletion))
         {
+            // A reuse can overtake its deletion, whose record says which documents need copies.
+            if !deletion.has_record() {
+                continue;
+            }
             if remove_stored(documents, table, prefix, deletion).await? {
                 versions.remove_dead(prefix, table).await?;
                 confirmed::forget(documents, prefix).await?;
@@ -106,6 +110,10 @@ async fn remove_stored(
         if page.is_empty() {
             continue;
         }
+        // If the prefix has been reused meanwhile, also at another member, the page may have the new tombstones of its names.
+        documents.refresh_prefixes().await?;
+        let latest = documents.prefixes().table();
+        page.retain(|stored| latest.is_dead(&stored.doc, stored.kind));
         // At most starts, nothing is left to remove, so this waits for the first dead document.
         let evidence = match &evidence {
             Some(evidence) => evidence,

@@ -95,6 +95,7 @@ impl Driver {
             self.local.queue_forgetting(doc.clone());
         }
         self.quotas.record_stored(doc, Kind::DELETED, 0);
+        self.document_count.record_removal();
         self.waiters.mark_changed(doc.clone());
         true
     }

@@ -268,6 +268,10 @@ impl Refused {
         self.status == StatusCode::SERVICE_UNAVAILABLE
     }
 
+    pub(super) fn is_deleted(&self) -> bool {
+        self.status == StatusCode::GONE
+    }
+
     pub(super) fn is_unauthorized(&self) -> bool {
         self.status == StatusCode::UNAUTHORIZED
     }

@@ -20,8 +20,8 @@ pub(crate) enum Command {
     List(ListArgs),
     /// Print a copy
     Export(ExportArgs),
-    /// Permanently remove a copy
-    Discard(CopyArgs),
+    /// Permanently remove a copy, or all copies under a prefix
+    Discard(DiscardArgs),
 }
 
 #[derive(Debug, Args)]
@@ -50,6 +50,20 @@ pub(crate) struct CopyArgs {
     doc: String,
     /// Id of the copy, if the name has several
     id: Option<String>,
+    #[command(flatten)]
+    client: Client,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DiscardArgs {
+    /// Name of the deleted document
+    #[arg(required_unless_present = "prefix")]
+    doc: Option<String>,
+    /// Id of the copy, if the name has several
+    id: Option<String>,
+    /// Remove the copies of all documents whose names start with this
+    #[arg(long, value_name = "PREFIX", value_parser = crate::input::prefix, conflicts_with = "doc")]
+    prefix: Option<String>,
     #[command(flatten)]
     client: Client,
 }
@@ -96,10 +110,27 @@ async fn export(ExportArgs { native, copy }: ExportArgs) -> anyhow::Result<()> {
     Ok(io::stdout().flush().map_err(WriteError::from)?)
 }
 
-async fn discard(copy: CopyArgs) -> anyhow::Result<()> {
+async fn discard(DiscardArgs { doc, id, prefix, client }: DiscardArgs) -> anyhow::Result<()> {
+    if let Some(prefix) = prefix {
+        return discard_all(&client, &prefix).await;
+    }
+    let copy = CopyArgs { doc: doc.unwrap_or_default(), id, client };
     let path = find(&copy).await?;
     send(&copy.client, Method::DELETE, &path).await?;
     Ok(output::line(&format!("discarded the dropped copy of {}", copy.doc))?)
+}
+
+async fn discard_all(client: &Client, prefix: &str) -> anyhow::Result<()> {
+    ensure!(!prefix.is_empty(), "the prefix is empty, and would cover all copies");
+    let copies = fetch(client, prefix).await?;
+    for copy in &copies {
+        send(client, Method::DELETE, &path_of(copy)).await?;
+    }
+    Ok(output::line(&format!("discarded the dropped copies under {prefix}: {}", copies.len()))?)
+}
+
+fn path_of(copy: &DroppedCopy) -> String {
+    format!("/v1/doc/{}?dropped={}", encode_percent(&copy.name), encode_percent(&copy.id))
 }
 
 /// The path and query of the one copy that the arguments mean.
@@ -107,7 +138,7 @@ async fn find(CopyArgs { doc, id, client }: &CopyArgs) -> anyhow::Result<String>
     let mut copies = fetch(client, doc).await?;
     copies.retain(|copy| copy.name == *doc && id.as_ref().is_none_or(|id| copy.id == *id));
     match copies.as_slice() {
-        [copy] => Ok(format!("/v1/doc/{}?dropped={}", encode_percent(doc), encode_percent(&copy.id))),
+        [copy] => Ok(path_of(copy)),
         [] => bail!("{}: no such dropped copy at {}", escape(doc), client.host()),
         _ => bail!("{} has several dropped copies; add an id from `dropped list`", escape(doc)),
     }

@@ -110,6 +110,7 @@ impl Destination {
             Err(refusal) if refusal.downcast_ref().is_some_and(Refused::is_unavailable) => {
                 return Err(refusal);
             }
+            Err(refusal) if refusal.downcast_ref().is_some_and(Refused::is_deleted) => return Err(refusal),
             Err(_) => {
                 let session = self.connect(started.elapsed()).await?;
                 let events = command.run(session.peer().documents(), &self.doc).await?;

@@ -28,6 +28,7 @@ pub(crate) fn warning(arg: &Arg, value: &str) -> Option<String> {
     let form = arg.get_value_names()?.first()?.as_str();
     let value = value.trim();
     let literal = match (arg.get_long(), form) {
+        (Some("expire"), _) => return None,
         (_, "PATTERN") | (None | Some("prefix" | "send-first"), "PREFIX") => {
             value.strip_suffix('*').unwrap_or(value)
         }
