@@ -8,7 +8,7 @@ from gossip import reading
 from mesh import Daemons
 from process import memory_megabytes
 from sites import Sites
-from waiting import happens, wait_until
+from waiting import wait_until
 
 PREFIXES = 100
 DOCUMENTS_EACH = 2000
@@ -21,10 +21,11 @@ STEADY_SECONDS = 20
 
 
 def steady_megabytes(daemon: Daemon) -> float:
-    size = daemon.disk_megabytes()
-    while happens(lambda: daemon.disk_megabytes() != size, STEADY_SECONDS):
+    while True:
         size = daemon.disk_megabytes()
-    return size
+        time.sleep(STEADY_SECONDS)
+        if daemon.disk_megabytes() == size:
+            return size
 
 
 def deleted(program: str) -> dict[str, float]:

@@ -209,6 +209,7 @@ impl<D: Document> Node<D> {
         self.outputs.push_back(Output::Hello { link: id, peer });
         if let Some(link) = self.links.get_mut(&id) {
             link.announce_write_only_docs(&self.docs, &self.config);
+            link.queue_notices(&self.docs, |_| true);
             self.presences.queue_all(now, link, &self.config);
             self.queries.queue_all(link, self.config.role);
         }
