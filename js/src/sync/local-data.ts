@@ -258,7 +258,8 @@ export class LocalData {
     const writes = []
     for (const [name, { deletion, version }] of this.catalogue.entries) {
       if (deletion === undefined || version !== undefined || !isGone(fromBase64(deletion))) continue
-      const isNeeded = this.catalogue.stale.has(name) || this.copies.wasOpened(name) || !this.states.isRemovable(name)
+      const isNeeded =
+        this.catalogue.stale.has(name) || this.copies.wasOpened(name) || !this.states.isRemovable(name)
       if (!isNeeded) writes.push({ name, added: [], removed: this.catalogue.keysOf(name) })
     }
     if (writes.length === 0) return
