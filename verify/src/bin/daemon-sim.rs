@@ -15,11 +15,13 @@ use verify::sim::{self, Outcome};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const DETAILS: &str = "\
-A cluster is 3 to 5 daemons in a random connected graph. Each writes to three documents for 20 simulated seconds and waits
+A cluster is 3 to 5 daemons in a random connected graph. Each writes to six documents for 20 simulated seconds and waits
 until its edits are called durable. Meanwhile links are partitioned, let through in one direction only, or held; programs
 are killed; machines lose power in the middle of a write, with any part of what was not synced kept, or torn between
 sectors; disks fail; clocks show anything. Then all faults end. What was called durable must be on every daemon, nothing
-that nobody wrote may be there, every store must open, and all must agree within a bound.
+that nobody wrote may be there, every store must open, and all must agree within a bound. One daemon also deletes the
+prefix of three documents, and may reuse it, while others are restored from backups. Nothing there may come back, and a
+durable edit that no other daemon has had must be in a dropped copy.
 Each cluster is a process of its own, so that a seed is the same run each time: the order in which tokio drops the tasks of a
 program that is killed follows from a count of all tasks of the process.
 Exit code: 0 so it is, 1 not (the seed is printed), 2 wrong usage.";
