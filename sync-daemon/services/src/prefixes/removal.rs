@@ -30,6 +30,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 pub(super) async fn keep_removing(versions: Versions) {
     let documents = versions.documents();
     let mut changes = documents.prefixes().changes();
+    // The deletions whose documents are all gone. It starts empty, so that a removal which a crash has ended is finished.
     let mut done = Arc::<DeletedPrefixes>::default();
     let mut tracker = Tracker::default();
     let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
@@ -37,6 +38,7 @@ pub(super) async fn keep_removing(versions: Versions) {
         let table = Arc::clone(&changes.borrow_and_update());
         let result = if table != done {
             remove_new(&versions, &table, &done).await.map(|is_complete| {
+                // Some document is in use, or has edits that the listing lacked.
                 if !is_complete {
                     return backoff.advance();
                 }
@@ -45,8 +47,10 @@ pub(super) async fn keep_removing(versions: Versions) {
                 Duration::ZERO
             })
         } else if documents.store().exists() {
+            // During a removal, a daemon that has dropped the documents would seem to confirm them, so this runs only now.
             tracker.look(documents, &done).await
         } else {
+            // Without a store there are no dropped copies, and so nothing to follow.
             Ok(Duration::MAX)
         };
         let pause = match result {
@@ -57,6 +61,7 @@ pub(super) async fn keep_removing(versions: Versions) {
                 backoff.advance()
             }
         };
+        // A new record ends the pause.
         let _ = timeout(pause, changes.changed()).await;
     }
 }
