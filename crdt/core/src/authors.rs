@@ -124,6 +124,13 @@ impl Authors {
         from.take_while(move |(of, _)| *of == replica).map(|(_, subject)| subject)
     }
 
+    /// A copy that knows only whom the ids belong to.
+    #[doc(hidden)]
+    pub fn owners_only(&self) -> Authors {
+        let copy = |records: &Records| Records { owners: records.owners.clone(), ..Records::default() };
+        Authors(self.0.as_deref().map(copy).map(Box::new))
+    }
+
     /// Some id that belongs to another subject than this one.
     #[doc(hidden)]
     pub fn owned_by_other(&self, subject: Option<&str>) -> Option<ReplicaId> {

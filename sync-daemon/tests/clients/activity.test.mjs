@@ -118,6 +118,29 @@ describe('who and when', { concurrency: 3 }, () => {
     await everyProtocol(t, near, await start(t, near))
   })
 
+  test('a writer is named for certain although others are reading the document', async t => {
+    const near = await start(t)
+    const far = await start(t, near)
+    const next = follow(far)
+    let isWriting = true
+    const read = async () => {
+      while (isWriting) await value(far, ROOM)
+    }
+    const readers = Promise.all([1, 2, 3, 4].map(read))
+    try {
+      for (let length = 1; length <= 40; length++) {
+        const posted = new Y.Doc()
+        posted.getText('t').insert(0, 'x')
+        await new Backend(near, sign('poster')).post(ROOM, Y.encodeStateAsUpdate(posted))
+        await shows(far, 'x'.repeat(length))
+        assert.equal(await next(ROOM), 'poster')
+      }
+    } finally {
+      isWriting = false
+      await readers
+    }
+  })
+
   test('a reader is told of all writers since its cursor, across restarts and deletions', async t => {
     await deletionsAndRestarts(await start(t))
   })

@@ -132,7 +132,8 @@ impl Driver {
 
     fn stamp(&mut self, record: &mut Record) {
         let doc = self.node.doc(&record.doc).or_else(|| self.write_ahead.doc(&record.doc));
-        self.stamper.stamp(record, doc.and_then(Document::authors));
+        let authors = doc.and_then(Document::authors).or_else(|| self.offloader.owners(&record.doc));
+        self.stamper.stamp(record, authors);
     }
 
     /// Repairs what the embedded store has found damaged. Everything that the node has output must be with the store.

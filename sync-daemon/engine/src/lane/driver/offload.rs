@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crdt::doc::{AnyDoc, Rollback};
 use crdt::internal::sorted::SortedMap;
-use crdt::sync::{DocId, Document, Kind, Offloaded, OpenError};
+use crdt::sync::{Authors, DocId, Document, Kind, Offloaded, OpenError};
 use crdt::{Replicated, VersionVector};
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::platform::{self, Queue};
@@ -71,12 +71,14 @@ impl Finished {
 pub(super) struct Offloader {
     /// The documents whose next job is offloaded, usually because the last one was slow.
     slow: SortedMap<DocId, Queue>,
+    /// Whom the ids of each offloaded document belong to.
+    owners: SortedMap<DocId, Authors>,
     commands: mpsc::WeakSender<Command>,
 }
 
 impl Offloader {
     pub(super) fn new(commands: mpsc::WeakSender<Command>) -> Self {
-        Offloader { slow: SortedMap::new(), commands }
+        Offloader { slow: SortedMap::new(), owners: SortedMap::new(), commands }
     }
 
     /// Makes the next job on a document run outside the lane.
@@ -92,9 +94,15 @@ impl Offloader {
         self.slow.contains_key(id)
     }
 
+    /// The owners of the ids in an offloaded document. The edits that it got before it left may still be on their way to the store,
+    /// whose records say who has written them.
+    pub(super) fn owners(&self, id: &DocId) -> Option<&Authors> {
+        self.owners.get(id)
+    }
+
     /// Runs a job now, unless it is known to take `long` or the last one on its document was slow. Then it is offloaded.
     /// So is the snapshot of a document that the job has made much larger.
-    pub(super) fn run(&self, offloaded: Offloaded<AnyDoc>, long: bool, job: Job) -> Option<Finished> {
+    pub(super) fn run(&mut self, offloaded: Offloaded<AnyDoc>, long: bool, job: Job) -> Option<Finished> {
         if let Some(queue) = long.then_some(Queue::Long).or_else(|| self.slow.get(offloaded.id()).copied()) {
             self.offload_when_ready(offloaded, queue, std::future::ready(job));
             return None;
@@ -113,6 +121,7 @@ impl Offloader {
         &mut self,
         Finished { offloaded, took, after }: Finished,
     ) -> (Offloaded<AnyDoc>, After) {
+        self.owners.remove(offloaded.id());
         if took < SLOW {
             self.slow.remove(offloaded.id());
         } else {
@@ -121,16 +130,20 @@ impl Offloader {
         (offloaded, after)
     }
 
-    pub(super) fn offload(&self, offloaded: Offloaded<AnyDoc>, job: Job) {
+    pub(super) fn offload(&mut self, offloaded: Offloaded<AnyDoc>, job: Job) {
         self.offload_when_ready(offloaded, Queue::Long, std::future::ready(job));
     }
 
     fn offload_when_ready(
-        &self,
-        offloaded: Offloaded<AnyDoc>,
+        &mut self,
+        mut offloaded: Offloaded<AnyDoc>,
         queue: Queue,
         job: impl Future<Output = Job> + Send + 'static,
     ) {
+        let owners = offloaded.doc_mut().authors().map(Authors::owners_only);
+        if let Some(owners) = owners.filter(|owners| !owners.is_empty()) {
+            self.owners.insert(offloaded.id().clone(), owners);
+        }
         let commands = self.commands.clone();
         tokio::spawn(async move {
             let job = job.await;
@@ -150,7 +163,7 @@ impl Offloader {
     /// Rebuilds a document as it was before a refused edit, from the stored copy if one is being `read`. It stays offloaded
     /// meanwhile, so nobody sees the edit.
     pub(super) fn roll_back(
-        &self,
+        &mut self,
         offloaded: Offloaded<AnyDoc>,
         rollback: Rollback,
         read: Option<oneshot::Receiver<Read>>,

@@ -25,7 +25,7 @@ impl Stamper {
         self.deleters.remove(doc);
     }
 
-    /// `authors` are those of the whole document, if it is at hand.
+    /// `authors` know whom the ids of the document belong to, unless it has left memory.
     pub(super) fn stamp(&mut self, record: &mut Record, authors: Option<&Authors>) {
         let now = platform::wall_clock_ms();
         record.stamp = Some(Arc::new(match record.kind {
