@@ -7,6 +7,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc as threads};
+use std::time::Duration;
 
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Kind};
@@ -141,8 +142,11 @@ impl Checkpointer {
         loop {
             let job = match self.jobs.try_recv() {
                 Err(threads::TryRecvError::Empty) if self.is_idle() => {
-                    let Ok(job) = self.jobs.recv() else { return };
-                    Some(job)
+                    let wait = self.reclaimer.as_ref().and_then(Reclaimer::wait);
+                    match self.jobs.recv_timeout(wait.unwrap_or(Duration::MAX)) {
+                        Err(threads::RecvTimeoutError::Disconnected) => return,
+                        job => job.ok(),
+                    }
                 }
                 // The next start removes the rest.
                 Err(threads::TryRecvError::Disconnected) => return,
@@ -165,7 +169,7 @@ impl Checkpointer {
                     return;
                 }
                 job => {
-                    tokio::time::sleep(std::time::Duration::from_millis(fastrand::u64(0..100))).await;
+                    tokio::time::sleep(Duration::from_millis(fastrand::u64(0..100))).await;
                     if !self.step(job.ok()) {
                         return;
                     }

@@ -10,10 +10,11 @@ mod copy;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use redb::{Database, ReadableDatabase};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::checkpoint::Checkpointer;
 use super::files::{self, Directory, Options, TABLES, TEMPORARY};
@@ -31,6 +32,9 @@ use copy::Copy;
 /// Space is reclaimed unasked once this many bytes are free, and also one part in [`FREE_ONE_IN`] of the store.
 const MIN_FREE_BYTES: u64 = 4 << 20;
 const FREE_ONE_IN: u64 = 3;
+/// An unasked copy waits until no more has become free for this long. During a large removal, it would copy the rows that are
+/// about to go, and then remove them a second time.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// After a failure, the next unasked attempt waits this long, or until a quarter more is free.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
 
@@ -99,6 +103,8 @@ pub(super) struct Reclaimer {
     has_started: bool,
     /// When the last attempt failed, and how many bytes were free then.
     failure: Option<(Instant, u64)>,
+    /// While a worthwhile copy waits for a removal to end: when it may begin, and the most bytes that have been free.
+    settling: Option<(Instant, u64)>,
 }
 
 /// A copy in progress.
@@ -125,6 +131,7 @@ impl Reclaimer {
             run: None,
             has_started: false,
             failure: None,
+            settling: None,
         }
     }
 
@@ -142,7 +149,12 @@ impl Reclaimer {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        self.is_copying() || !self.requests.is_empty()
+        self.is_copying() || !self.requests.is_empty() || self.wait() == Some(Duration::ZERO)
+    }
+
+    /// How long it is until an unasked copy is due, if one is waiting.
+    pub(super) fn wait(&self) -> Option<Duration> {
+        self.settling.map(|(due, _)| due.saturating_duration_since(Instant::now()))
     }
 
     /// Notes a checkpoint, which a copy in progress has to repeat.
@@ -155,9 +167,10 @@ impl Reclaimer {
     /// Begins a copy if one was requested, or if much of the file is free.
     pub(super) fn begin_if_due(&mut self) -> Result<(), Error> {
         let free = META.read(&self.db.get().begin_read()?)?.get(FREE)?.map_or(0, |free| free.value());
-        if self.is_copying() || self.requests.is_empty() && !self.is_worthwhile(free) {
+        if self.is_copying() || self.requests.is_empty() && !self.is_due_unasked(free) {
             return Ok(());
         }
+        self.settling = None;
         let (bytes_before, began) = (self.state.disk_usage().store_bytes, Instant::now());
         tracing::info!(bytes = bytes_before, "compacting the store, to give its free space back");
         let requests = std::mem::take(&mut self.requests);
@@ -166,6 +179,17 @@ impl Reclaimer {
             Err(error) => self.fail(requests, free, &error),
         }
         Ok(())
+    }
+
+    fn is_due_unasked(&mut self, free: u64) -> bool {
+        if !self.is_worthwhile(free) {
+            self.settling = None;
+            return false;
+        }
+        if self.settling.is_none_or(|(_, most)| free > most) {
+            self.settling = Some((Instant::now() + SETTLE_TIME, free));
+        }
+        self.wait() == Some(Duration::ZERO)
     }
 
     fn is_worthwhile(&self, free: u64) -> bool {
@@ -225,6 +249,7 @@ impl Reclaimer {
     pub(super) fn cancel(&mut self) {
         self.restart();
         self.requests.clear();
+        self.settling = None;
     }
 
     fn fail(&mut self, requests: Vec<Reply>, free: u64, error: &ReclaimError) {

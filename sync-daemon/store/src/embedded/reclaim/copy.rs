@@ -32,6 +32,8 @@ pub(super) const STEP_BYTES: usize = 4 << 20;
 const ROW_BYTES: usize = 256;
 /// How many bytes of checkpoints may wait to be repeated, once all rows are copied.
 const MISSED_BYTES: u64 = 64 << 20;
+/// The old file may grow by half during the copy, and in any case by this many bytes.
+const MIN_GROWTH_BYTES: u64 = 32 << 20;
 /// How much room a step must leave on the disk, so that the copy does not take what the store itself needs.
 const RESERVE_BYTES: u64 = 1 << 20;
 
@@ -175,11 +177,11 @@ impl Copy {
 
     /// Copies about this many bytes, or repeats two checkpoints. Returns whether the copy is complete.
     ///
-    /// It copies more if checkpoints arrive too fast to stay within [`MISSED_BYTES`], which slows the writers down.
+    /// It copies more if it [is falling behind](Self::is_falling_behind), which slows the writers down.
     pub(super) fn step(&mut self, bytes: usize, store: &StoreState) -> Result<bool, ReclaimError> {
         if self.source.is_some() {
             self.copy_rows(bytes, store)?;
-            while self.source.is_some() && self.is_falling_behind() {
+            while self.source.is_some() && self.is_falling_behind(store) {
                 self.copy_rows(bytes, store)?;
             }
         } else {
@@ -194,9 +196,17 @@ impl Copy {
         Ok(self.source.is_none() && self.missed.is_empty())
     }
 
-    fn is_falling_behind(&self) -> bool {
-        let allowed = u128::from(MISSED_BYTES) * u128::from(self.copied_bytes);
-        u128::from(self.missed_bytes) * u128::from(self.total_bytes) > allowed
+    /// Whether the waiting checkpoints, or the growth of the old file, would be over their limits by the last row.
+    ///
+    /// While the rows are being read, redb cannot use a page of the old file twice. A small write then adds several pages to it.
+    fn is_falling_behind(&self, store: &StoreState) -> bool {
+        let is_ahead = |bytes: u64, limit: u64| {
+            u128::from(bytes) * u128::from(self.total_bytes)
+                > u128::from(limit) * u128::from(self.copied_bytes)
+        };
+        let growth = store.disk_usage().store_bytes.saturating_sub(self.total_bytes);
+        is_ahead(self.missed_bytes, MISSED_BYTES)
+            || is_ahead(growth, MIN_GROWTH_BYTES.max(self.total_bytes / 2))
     }
 
     fn copy_rows(&mut self, bytes: usize, store: &StoreState) -> Result<(), ReclaimError> {

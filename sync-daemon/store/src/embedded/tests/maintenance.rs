@@ -244,6 +244,30 @@ fn the_power_may_go_at_any_step_of_reclaiming_space() {
     assert!(tables::load_in(&before, &tables::row_in(&before, "5").unwrap().unwrap()).is_ok());
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_unasked_copy_waits_for_the_end_of_a_long_removal() {
+    let mut store = Stepped::open(&Disk::default());
+    store.checkpointer.step(Some(Job::Started));
+    for name in 0..16 {
+        store.append(noise(&name.to_string(), 512 << 10).0);
+    }
+    for name in 0..16 {
+        store.delete(name);
+        store.checkpoint();
+        while store.checkpointer.is_replacing() {
+            store.checkpointer.step(None);
+        }
+        tokio::time::advance(std::time::Duration::from_secs(2)).await;
+        assert!(store.checkpointer.is_idle() && !store.disk.has(files::TEMPORARY), "{name}");
+    }
+    tokio::time::advance(std::time::Duration::from_secs(2)).await;
+    assert!(!store.checkpointer.is_idle());
+    store.checkpointer.step(None);
+    assert!(store.disk.has(files::TEMPORARY));
+    store.finish_work();
+    store.assert_healthy();
+}
+
 #[test]
 fn a_copy_without_room_is_removed_and_the_store_goes_on() {
     let mut store = Stepped::open(&Disk::default());
