@@ -23,21 +23,26 @@ def seconds_until(what: str, daemon: Daemon, name: str) -> float:
     return time.monotonic() - started
 
 
-def backlog(program: str, is_mesh: bool, is_upload: bool) -> dict[str, float]:
-    """A site returns on a slow line. It has a backlog and an alarm for the others, or they for it."""
+def backlog(program: str, is_mesh: bool, is_upload: bool, was_away: bool) -> dict[str, float]:
+    """A site on a slow line has a backlog and an alarm for the others, or they for it.
+
+    Unless it `was_away` while these were written, it has all its links when they fill its line.
+    """
     sites = Sites(SITES)
     daemons = Daemons(program, sites.hosts, is_mesh)
     host = sites.hosts[SLOW_SITE]
     site = daemons.all[SLOW_SITE]
     other = daemons.all[-1]
     writer, reader = (site, other) if is_upload else (other, site)
-    site.restart_alone()
+    if was_away:
+        site.restart_alone()
+    sites.narrow(host, SLOW_KBIT)
+    before = sites.carried(host)
     writer.put_receipts(BACKLOG)
     writer.put("alarms/1", receipt(0))
-    sites.narrow(host, SLOW_KBIT)
-
-    before = sites.carried(host)
-    site.restart()
+    if was_away:
+        before = sites.carried(host)
+        site.restart()
     started = time.monotonic()
     alarm_seconds = seconds_until("the alarm", reader, "alarms/1")
     wait_until("the backlog", lambda: all(it.documents() > BACKLOG for it in daemons.all), seconds=600, step=0.5)

@@ -31,6 +31,7 @@ def scenarios(kind: str, settings: idle.Settings) -> dict[str, list[Callable[[st
             "idle": [partial(idle.leaf_node, settings)],
         }
     both = [True, False]
+    backlogs = [partial(member.backlog, is_mesh=is_mesh, is_upload=is_upload) for is_upload in both for is_mesh in both]
     return {
         "connect": [partial(slow.connect, round_trip_ms=ms) for ms in [300, 750, 1500, 3000]],
         "narrow": [partial(slow.narrow, kbit=kbit) for kbit in [32, 16, 8, 4]],
@@ -38,7 +39,8 @@ def scenarios(kind: str, settings: idle.Settings) -> dict[str, list[Callable[[st
         "writes": [slow.writes],
         "small-edit": [slow.small_edit],
         "two-hubs": [slow.two_hubs],
-        "member": [partial(member.backlog, is_mesh=is_mesh, is_upload=is_upload) for is_upload in both for is_mesh in both],
+        "member": [partial(backlog, was_away=True) for backlog in backlogs],
+        "linked-member": [partial(backlog, was_away=False) for backlog in backlogs],
         "loopback": [fast.pair],
         "gossip": [
             *(partial(gossip.small_writes, count=count, is_mesh=True) for count in GOSSIP_SITES),

@@ -151,7 +151,7 @@ impl Link {
 
     /// Runs the timers that need nothing from the node.
     pub(crate) fn handle_timeout(&mut self, now: Millis, config: &Config) {
-        self.announcements.handle_timeout(now);
+        self.announcements.handle_timeout(now, self.is_between_daemons(config));
         self.differences.handle_timeout(now, self.requests.awaited(), self.answers_due(now, config));
         self.presence.handle_timeout(now);
         // A digest would overtake whatever waits to be sent, and so differ from the peer's.

@@ -111,6 +111,15 @@ impl Link {
         Ok(())
     }
 
+    /// Makes the peer's first Have of a document need no reply, if the peer is a daemon that has inferred our version from equal
+    /// digests. Otherwise each new document would be announced in both directions of every link.
+    pub(crate) fn spare_reply(&mut self, doc: &DocId, version: &VersionVector, config: &Config) {
+        if self.is_between_daemons(config) && self.docs.was_in_sync(&config.interest, &self.scope, doc) {
+            self.infer_version(&config.interest, doc, version, &[]);
+            self.docs.entry(doc).mark_inferred_by_peer();
+        }
+    }
+
     /// Schedules our Have in reply to the peer's.
     pub(crate) fn reply_to_have<D: Document>(
         &mut self,

@@ -325,6 +325,11 @@ impl PeerDocState {
         !self.have_sent
     }
 
+    /// Counts the version that both sides have inferred as announced.
+    pub(crate) fn mark_inferred_by_peer(&mut self) {
+        self.have_sent |= self.announced.is_some();
+    }
+
     /// Records that equal digests have shown both sides to have this version.
     pub(crate) fn record_equal(&mut self, version: &VersionVector) {
         self.reported.merge(version);

@@ -60,6 +60,10 @@ impl Scheduler {
         self.first.docs.is_empty() && self.live.docs.is_empty() && self.backlog.docs.is_empty()
     }
 
+    pub(crate) fn has_first(&self) -> bool {
+        !self.first.docs.is_empty()
+    }
+
     pub(crate) fn has_live(&self) -> bool {
         !self.first.docs.is_empty() || !self.live.docs.is_empty()
     }

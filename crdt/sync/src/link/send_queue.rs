@@ -47,6 +47,11 @@ impl SendQueue {
         &self.priority
     }
 
+    /// Whether a document that goes first is waiting.
+    pub(crate) fn has_first(&self) -> bool {
+        self.dirty.has_first()
+    }
+
     pub(crate) fn set_fragment_bytes(&mut self, bytes: usize) {
         self.fragment_bytes = Some(bytes.clamp(MIN_FRAGMENT_BYTES, FRAGMENT_BYTES));
     }

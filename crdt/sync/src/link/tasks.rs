@@ -57,6 +57,7 @@ tasks! { |link|
     link.requests.has_work() => Want;
     // Have precedes Graft, so that the peer does not send withheld events that have arrived by another path.
     link.announcements.has_work() => Have;
+    link.announcements.has_bulk() && link.queue.sends_bulk() && !link.queue.has_first() => BulkHave;
     link.summaries.has_request() => Expand;
     link.summaries.has_answer() => Expansion;
     link.tree.has_graft() => Graft;

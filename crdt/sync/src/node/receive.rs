@@ -288,6 +288,15 @@ impl<D: Document> Node<D> {
             }
             return Ok(());
         }
+        // Only an update has ages, and a peer sends one only once it needs no version of ours. If its events are missing here, a
+        // backlog may be under way, in which the reply saves duplicates.
+        if !D::IS_CLIENT_ONLY
+            && !ages.is_empty()
+            && self.docs.version(&doc).covers(&theirs)
+            && let Some(link) = self.links.get_mut(&id)
+        {
+            link.spare_reply(&doc, self.docs.version(&doc), &self.config);
+        }
         self.record_have(now, id, Reported::listed(&doc, &theirs), kind)?;
         for ((replica, seq), age) in entries.iter().zip(ages).filter(|(_, age)| **age > 0) {
             let Some(link) = self.links.get(&id) else { break };

@@ -119,6 +119,12 @@ impl<D: Document> Node<D> {
                     self.stage_have(now, id, doc)?;
                 }
             }
+            Task::BulkHave if D::IS_CLIENT_ONLY => return Err("a client announces nothing in bulk".into()),
+            Task::BulkHave => {
+                if let Some(doc) = link.announcements.next_of_bulk() {
+                    self.stage_have(now, id, doc)?;
+                }
+            }
             Task::UnansweredHave => {
                 if let Some(doc) = link.announcements.next_unanswered().filter(|doc| link.scope.wants(doc)) {
                     self.stage_have(now, id, doc)?;

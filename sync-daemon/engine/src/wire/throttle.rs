@@ -79,6 +79,11 @@ impl Throttle {
         self.state().bytes_per_second = limit.map(|limit| limit as f64);
     }
 
+    /// Takes note that the link is between two members of a mesh.
+    pub(crate) fn join_mesh(&self) {
+        self.state().window.join_mesh();
+    }
+
     /// What the link may send now, and in fragments of which size.
     pub(crate) fn pace(&self) -> (Pace, usize) {
         let mut state = self.state();

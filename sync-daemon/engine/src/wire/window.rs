@@ -12,6 +12,9 @@ use tokio::time::Instant;
 const MIN_BYTES: usize = 1 << 10;
 /// The size before anything is known about the line.
 const FIRST_BYTES: usize = 8 << 10;
+/// The same for a link between members of a mesh. An import goes to about four of them at once, and a slow line has to carry all
+/// that they have sent before any learns of it.
+const FIRST_BYTES_IN_MESH: usize = FIRST_BYTES / 4;
 const MAX_BYTES: usize = 32 << 20;
 /// A window holds this many fragments, each followed by a ping.
 const PARTS: usize = 4;
@@ -69,6 +72,8 @@ struct Ping {
 #[derive(Debug)]
 pub(super) struct Window {
     bytes: usize,
+    /// The size while nothing is known about the line.
+    first_bytes: usize,
     sent: Count,
     arrived: Count,
     /// The bytes that the peer has sent.
@@ -94,6 +99,7 @@ impl Window {
     pub(super) fn new(now: Instant) -> Self {
         Window {
             bytes: FIRST_BYTES,
+            first_bytes: FIRST_BYTES,
             sent: Count::default(),
             arrived: Count::default(),
             received: 0,
@@ -109,6 +115,14 @@ impl Window {
         }
     }
 
+    /// Takes note that the link is one of several that carry the same edits.
+    pub(super) fn join_mesh(&mut self) {
+        if self.bytes == self.first_bytes {
+            self.bytes = FIRST_BYTES_IN_MESH;
+        }
+        self.first_bytes = FIRST_BYTES_IN_MESH;
+    }
+
     pub(super) fn round_trip(&self) -> Duration {
         self.round_trip.unwrap_or_default()
     }
@@ -119,7 +133,8 @@ impl Window {
     }
 
     pub(super) fn fragment_bytes(&self) -> usize {
-        self.bytes / PARTS
+        // A single edit is sent as promptly in a mesh as on any other new link.
+        if self.bytes == self.first_bytes { FIRST_BYTES / PARTS } else { self.bytes / PARTS }
     }
 
     pub(super) fn awaits_answer(&self) -> bool {
@@ -154,8 +169,8 @@ impl Window {
 
     /// Shrinks a window that the link has not filled lately.
     pub(super) fn expire(&mut self, now: Instant) {
-        if self.bytes > FIRST_BYTES && now - self.needed_at > VALID_FOR {
-            self.bytes = FIRST_BYTES;
+        if self.bytes > self.first_bytes && now - self.needed_at > VALID_FOR {
+            self.bytes = self.first_bytes;
         }
     }
 
@@ -252,7 +267,9 @@ impl Window {
         // With bulk in both directions, the larger window gives way first. The smaller one would otherwise never recover.
         let is_smaller = self.received - ping.received > 2 * self.bytes as u64;
         if self.last_delay > aim && !is_smaller || fitting > self.bytes {
-            self.bytes = fitting.clamp(MIN_BYTES, MAX_BYTES);
+            // A shaper may let all of a mesh's first window pass at once, so that only earns the usual first one.
+            let most = if self.bytes == FIRST_BYTES_IN_MESH { FIRST_BYTES } else { MAX_BYTES };
+            self.bytes = fitting.clamp(MIN_BYTES, most);
         }
     }
 }
@@ -297,6 +314,25 @@ mod tests {
             assert!(used > 0.9, "{rate} bytes a second: {used}");
             assert!(queue < longest_queue, "{rate} bytes a second: {queue}");
         }
+    }
+
+    #[test]
+    fn a_link_of_a_mesh_begins_with_less_and_still_fills_its_line() {
+        let mut now = Instant::now();
+        let mut window = Window::new(now);
+        window.join_mesh();
+        let mut burst = 0;
+        while window.pace() == Pace::Anything {
+            burst += 128;
+            if window.record_sent(now, 128, Pace::Anything) {
+                window.record_ping(now, window.sent.all);
+            }
+        }
+        assert_eq!(burst, FIRST_BYTES_IN_MESH);
+        window.record_answer(now + Duration::from_millis(1), window.sent.all);
+        assert_eq!(window.bytes, FIRST_BYTES);
+        let (used, _) = fill(&mut window, &mut now, 1e7, Duration::from_millis(100));
+        assert!(used > 0.9, "{used}");
     }
 
     enum Arrival {

@@ -4,6 +4,9 @@ use crdt_core::internal::sorted::SortedSet;
 
 use crate::{DocId, Millis};
 
+/// A batch of more announcements than this is that of an import, and shares the line as a backlog does.
+const MAX_URGENT_BATCH: usize = 8;
+
 /// The documents to announce on one link.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Announcements {
@@ -12,6 +15,8 @@ pub(crate) struct Announcements {
     /// Documents to announce at `flush_at`, so that one Have covers many changes.
     delayed: SortedSet<DocId>,
     flush_at: Option<Millis>,
+    /// The documents of large batches whose time has come. They wait for room on the line, and for the documents that go first.
+    bulk: SortedSet<DocId>,
     /// Documents with events that were not pushed because the peer pruned their authors.
     withheld: SortedSet<DocId>,
     /// Documents that have changed since a Have that a client has not answered, perhaps because it ignores them.
@@ -59,6 +64,7 @@ impl Announcements {
     /// Makes the delayed announcements due now.
     pub(crate) fn flush_delayed(&mut self) {
         self.due.append(&mut self.delayed);
+        self.due.append(&mut self.bulk);
     }
 
     pub(crate) fn has_work(&self) -> bool {
@@ -67,6 +73,14 @@ impl Announcements {
 
     pub(crate) fn next(&mut self) -> Option<DocId> {
         self.due.pop_first()
+    }
+
+    pub(crate) fn has_bulk(&self) -> bool {
+        !self.bulk.is_empty()
+    }
+
+    pub(crate) fn next_of_bulk(&mut self) -> Option<DocId> {
+        self.bulk.pop_first()
     }
 
     pub(crate) fn next_unanswered(&mut self) -> Option<DocId> {
@@ -82,19 +96,22 @@ impl Announcements {
         self.flush_at
     }
 
-    pub(crate) fn handle_timeout(&mut self, now: Millis) {
+    /// A client's announcements are never bulk, because they also tell it that its edits have arrived.
+    pub(crate) fn handle_timeout(&mut self, now: Millis, is_between_daemons: bool) {
         if self.flush_at.take_if(|at| *at <= now).is_some() {
-            self.due.extend(std::mem::take(&mut self.delayed));
+            let is_bulk = is_between_daemons && self.delayed.len() > MAX_URGENT_BATCH;
+            let queue = if is_bulk { &mut self.bulk } else { &mut self.due };
+            queue.extend(std::mem::take(&mut self.delayed));
         }
     }
 
     pub(crate) fn contains(&self, doc: &DocId) -> bool {
-        [&self.due, &self.delayed, &self.withheld].iter().any(|set| set.contains(doc))
+        [&self.due, &self.delayed, &self.bulk, &self.withheld].iter().any(|set| set.contains(doc))
     }
 
     /// Whether nothing is due or withheld. A delayed announcement recreates the state that it needs.
     pub(crate) fn is_idle(&self) -> bool {
-        self.due.is_empty() && self.withheld.is_empty()
+        self.due.is_empty() && self.bulk.is_empty() && self.withheld.is_empty()
     }
 
     #[cfg(test)]

@@ -91,6 +91,14 @@ impl Link {
         }
     }
 
+    /// Whether to push a document even if the peer has pruned its authors. That holds for one that goes first while the line is
+    /// busy, because the peer would wait for the backlog on its other links before it asked for it. Many such documents are a
+    /// backlog themselves.
+    fn must_overtake(&self, doc: &DocId) -> bool {
+        let is_busy = !self.queue.sends_bulk() || self.announcements.has_bulk() || self.queue.has_backlog();
+        is_busy && self.queue.priority().includes(doc) && !self.queue.has_first()
+    }
+
     /// Sends the peer what it lacks of a document, except the events of authors that it has pruned, which are
     /// announced at `announce_at`. Returns `false` if the delta is too large for the link.
     fn push<D: Document>(
@@ -101,6 +109,7 @@ impl Link {
         our_role: Role,
     ) -> Result<bool, Fault> {
         let max_transfer = self.max_transfer();
+        let ignores_tree = !D::IS_CLIENT_ONLY && self.must_overtake(doc);
         let state = self.docs.entry(doc);
         if !self.scope.wants(doc) || state.is_stopped() {
             return Ok(true);
@@ -130,7 +139,7 @@ impl Link {
         // Leave out pruned authors. With atomic delivery, that is all or nothing.
         let (mut spans, atomic) = state.begin_delta(slot);
         let (missing_authors, missing_events) = (spans.len(), events(&spans));
-        let is_pruned = |span: &Span| self.tree.is_pruned_by_peer(span.replica);
+        let is_pruned = |span: &Span| !ignores_tree && self.tree.is_pruned_by_peer(span.replica);
         // A derived event, such as the reset of a counter, belongs to a transaction of another author. If that author
         // were left out, the peer would show a part of the transaction.
         let is_divisible = !atomic && !spans.iter().any(|span| is_common(span.replica));

@@ -42,6 +42,9 @@ impl Duties {
                 Duty::Usual
             };
             neighbour.wire().set_duty(duty);
+            if duty != Duty::Usual {
+                neighbour.wire().throttle().join_mesh();
+            }
         }
     }
 
