@@ -18,6 +18,13 @@ ROOT = Path(__file__).resolve().parent.parent
 ADAPTERS = ROOT / "crdt/kit/adapters"
 TEMPLATES = ROOT / "dist/npm"
 
+# The files that dist/npm/crdt-fuzz.json exports.
+FUZZER_MODULES = [
+    ADAPTERS / "javascript/crdt-fuzz.mjs",
+    ADAPTERS / "apps/crdt-fuzz-apps.mjs",
+    ADAPTERS / "apps/crdt-fuzz-apps.d.mts",
+]
+
 # Rust's targets, and Node's names for their operating system and processor.
 PLATFORMS = {
     "aarch64-apple-darwin": "darwin-arm64",
@@ -233,7 +240,7 @@ def make_release(profile: str, for_registry: bool, portable: bool, out: Path) ->
         fuzzer = build_wheel(release)
         if glibc:
             check_glibc(fuzzer, glibc)
-        pack_for_npm(release, fuzzer, ADAPTERS / "javascript/crdt-fuzz.mjs")
+        pack_for_npm(release, fuzzer, *FUZZER_MODULES)
         build_library(release)
         write_checksums(release.files)
 
