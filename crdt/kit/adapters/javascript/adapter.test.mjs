@@ -1,7 +1,7 @@
 // Tests of the adapter itself. For an example to copy, see flag.test.mjs.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
@@ -178,4 +178,58 @@ test('protocol: long lines and all kinds of arguments arrive, also if the class 
   const edits = [...items, { ...COMMAND, $label: '}]}' }].map((item) => ask('edit', A, 0, item))
   const replies = await talk(t, `static input = process.stdin; ${ADOPTS}`, ...edits, ask('view', A))
   assert.deepEqual(replies.at(-1).result, [...items, 7])
+})
+
+test('protocol: an async text counts code units', async (t) => {
+  const body = `
+    static spec = 'text'
+    command() {}
+    async edit(now, command) { this.command = command }
+    async view() { return this.command.length ? this.command : '🍓🍓' }
+  `
+  const replies = await talk(t, body, ask('edit', A, 0, ['delete', 1, 1]), ask('view', A))
+  assert.deepEqual(replies.at(-1).result, ['delete', 2, 2])
+})
+
+test('a promise that can never settle is named', async (t) => {
+  await assert.rejects(fuzz(t, `${SET} view() { return new Promise(() => {}) }`), /a promise of the class can never settle/)
+})
+
+const SHELF_FILES = {
+  'library.mjs': `export function descend(depth) {\n  if (depth === 0) throw new TypeError('too deep')\n  descend(depth - 1)\n}`,
+  'node_modules/package.mjs': `export async function refuse() {\n  await null\n  throw new (class Refusal extends Error {})('no')\n}`,
+  'crdt-fuzz-base.mjs': `export class Base {\n  version() { this.helper() }\n}`,
+  'base.mjs': `import { Base } from './crdt-fuzz-base.mjs'\nexport class Inherited extends Base {\n  helper() { null.field }\n}`,
+  'shelf.mjs': `import { Inherited } from './base.mjs'
+    import { descend } from './library.mjs'
+    import { refuse } from './node_modules/package.mjs'
+    export class Shelf extends Inherited {
+      view() { descend(30) }
+      async invariant() { await refuse() }
+      command(pick) { pick.oneOf([]) }
+      save() { throw 'a string' }
+    }`,
+}
+
+test('protocol: an error has its type, the line of the user and a short stack', async (t) => {
+  const cwd = dirname(await writeClass(t, ''))
+  await mkdir(join(cwd, 'node_modules'))
+  for (const [name, code] of Object.entries(SHELF_FILES)) await writeFile(join(cwd, name), code)
+  const calls = [ask('view', A), ask('invariant', A), ask('command', A, [0]), ask('version', A), ask('save', A)]
+  const input = [keep(0, 'create', 0), ...calls].map((request) => `${JSON.stringify(request)}\n`).join('')
+  const output = execFileSync(process.execPath, [ADAPTER, 'shelf.mjs', 'Shelf'], { cwd, input, encoding: 'utf8' })
+  const [, deep, rejected, picked, inherited, thrown] = output.trim().split('\n').map((line) => JSON.parse(line))
+
+  assert.deepEqual(deep, {
+    error: 'TypeError: too deep (library.mjs:2:26)',
+    type: 'TypeError',
+    place: { file: 'shelf.mjs', line: 5, code: 'view() { descend(30) }' },
+    stack: ['descend (library.mjs:2:26)', ...Array(10).fill('descend (library.mjs:3:3)'), 'Shelf.view (shelf.mjs:5:16)'],
+  })
+  assert.equal(rejected.type, 'Refusal')
+  assert.deepEqual(rejected.stack, ['refuse (node_modules/package.mjs:3:9)', 'Shelf.invariant (shelf.mjs:6:27)'])
+  assert.equal(rejected.place.line, 6)
+  assert.deepEqual(picked.stack, ['Shelf.command (shelf.mjs:7:28)'])
+  assert.deepEqual(inherited.place, { file: 'base.mjs', line: 3, code: 'helper() { null.field }' })
+  assert.deepEqual(thrown, { error: 'a string', type: 'String' })
 })

@@ -1,23 +1,28 @@
 // Connects a JavaScript class to `crdt-fuzz external`, which tests that its replicas converge.
 //
 // The class needs `constructor(replica)`, `command(pick)`, `edit(now, command)`, `merge(other)` and `view()`.
-// `exportState()` and `mergeState(state)` can replace `merge`.
-// Call `await check(url, 'YourClass')` in a test, or run:
+// `exportState()` and `mergeState(state)` can replace `merge`. Any method may be async.
+// Call `await check(YourClass)` in a test, or run:
 //
 //     crdt-fuzz external -- node crdt-fuzz.mjs your-module.mjs YourClass
 //
 // For `crdt-fuzz external live`, the class is a running replica with `start(replica, port, folder)`, `edit(command)` and `view()`.
 import { AssertionError } from 'node:assert'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { readSync, realpathSync, writeSync } from 'node:fs'
+import { mkdtempSync, readFileSync, readSync, realpathSync, rmSync, writeSync } from 'node:fs'
+import { connect, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { basename, isAbsolute, join, relative } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { StringDecoder } from 'node:string_decoder'
 import { setImmediate } from 'node:timers/promises'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { inspect, types } from 'node:util'
 import { deserialize, serialize } from 'node:v8'
+import { createContext, Script } from 'node:vm'
 
 const SELF = fileURLToPath(import.meta.url)
 const OPTIONS = [
@@ -35,14 +40,31 @@ const NO_RESULT = '{"result":null}\n'
 const TURN_MS = 50
 /** How many merges are checked for changing their argument. Checking all of them would be slow. */
 const CHECKED_MERGES = 200
+/** How many frames of a stack a reply has, and how many characters each. */
+const STACK_FRAMES = 12
+const FRAME_CHARACTERS = 200
+/** The kit's default limits for a reply and for the first one, in milliseconds. */
+const REPLY_MS = 10_000
+const FIRST_REPLY_MS = 60_000
+/** The longest folder that leaves room for a socket, whose path has about 100 bytes at most. */
+const SOCKET_FOLDER_BYTES = 70
+const TRAP_NOTE = `note: WebAssembly has trapped, and the test's process cannot load it anew, so the picture may blame the wrong steps. \
+check(url, 'Name') starts a new process after each trap.`
 
 /** @typedef {(...args: any[]) => any} Call */
 /** @typedef {{ call: string, args: any[], keep?: number }} Request */
+/** @typedef {Generator<unknown, any, any>} Steps A function for `drive`, which has `yield` where an async one has `await`. */
+/** @typedef {{ name: string, file: string, line: number, column: number }} Frame */
+/** @typedef {{ status: number | null, report: string, errors: string }} Outcome */
 
-/** @type {Set<string>} */
-const reached = new Set()
-/** A class may replace `Date.now` to make its library deterministic. */
+/** The situations since the last reply. In a test's process, each connection has its own. @type {Set<string>} */
+const reachedInProcess = new Set()
+/** @type {AsyncLocalStorage<Set<string>>} */
+const reachedInConnection = new AsyncLocalStorage()
+const reachedHere = () => reachedInConnection.getStore() ?? reachedInProcess
+/** A class may replace `Date.now` to make its library deterministic, and a test may fake the timers. */
 const clock = Date.now
+const nextTurn = setImmediate
 
 /** The choices for one command. The kit sends the first five, and further ones are derived from those. */
 export class Pick {
@@ -86,28 +108,135 @@ export class Pick {
 
 /** Records that one of the class's `situations` has occurred. @param {string} situation */
 export function reach(situation) {
-  reached.add(situation)
+  reachedHere().add(situation)
 }
 
 /**
  * Tests a class, and throws an `AssertionError` with the picture if it is wrong. Returns the report otherwise.
  * A crash, a hang or a mistake in the class throws an `Error` with the report.
- * @param {URL | string} module The file that exports the class. It must not be the test file.
- * @param {string} name The name of the export.
- * @param {string[]} options Arguments for `crdt-fuzz external`.
+ *
+ * `check(Class, ...options)` runs the class in this process. `check(url, 'Name', ...options)` imports it in new processes,
+ * from a file that must not be the test file.
+ * @param {(new (replica: number) => unknown) | URL | string} subject The class, or the file that exports it.
+ * @param {(string | AbortSignal)[]} args For a file, the name of the export. Then arguments for `crdt-fuzz external`,
+ *   and optionally the test's signal, which ends the run.
+ * @returns {Promise<string>}
  */
-export async function check(module, name, ...options) {
-  const file = module instanceof URL || module.startsWith('file:') ? fileURLToPath(module) : module
-  const program = process.env.CRDT_FUZZ_BIN ?? 'crdt-fuzz'
-  const run = spawn(program, ['external', ...options, '--', process.execPath, SELF, file, name])
-  await once(run, 'spawn').catch((cause) => {
-    throw new Error(`cannot start ${program}: install it, or set CRDT_FUZZ_BIN to its path`, { cause })
-  })
-  const [[status], report, errors] = await Promise.all([once(run, 'close'), text(run.stdout), text(run.stderr)])
+export async function check(subject, ...args) {
+  const signal = args.find(isSignal)
+  const words = args.filter((arg) => !isSignal(arg)).map(String)
+  const run = typeof subject === 'function' ? runClass(subject, words, signal) : runModule(subject, words, signal)
+  const { status, report, errors } = await run
   const law = Math.max(report.indexOf('law broken:'), 0)
   const message = (report.slice(law) + report.slice(0, law) + errors.slice(-10_000)).trim()
   if (status !== 0) throw status === 1 ? new AssertionError({ message }) : new Error(message)
   return report + (errors.match(/^.*\bnote: .*\n/gm) ?? []).join('')
+}
+
+/** A test environment such as jsdom has an `AbortSignal` of its own. @param {any} value @returns {value is AbortSignal} */
+const isSignal = (value) => typeof value?.aborted === 'boolean'
+
+/** @param {URL | string} module @param {string[]} words @param {AbortSignal} [signal] */
+function runModule(module, [name = 'default', ...options], signal) {
+  if (!module) throw new TypeError(`check needs a class or the URL of its file, not ${module}`)
+  const path = String(module)
+  const file = path.startsWith('file:') ? fileURLToPath(path) : path
+  return runKit(options, [file, name], signal)
+}
+
+/**
+ * The kit can only start a command, so it gets a relay that connects its standard streams to this process.
+ * @param {Function} Crdt
+ * @param {string[]} options
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Outcome>}
+ */
+async function runClass(Crdt, options, signal) {
+  if (options.includes('live')) throw new TypeError("each run of a live system needs a new process; call check(url, 'Name', 'live')")
+  // The class has only this thread, so further workers would wait for each other, and take that for a hang.
+  const needsThreads = !['--threads', 'exhaust', 'replay', 'draw'].some((word) => options.includes(word))
+  const threads = needsThreads ? ['--threads', '1'] : []
+  const host = new Host(Crdt, timeoutOf(options))
+  try {
+    await host.listen()
+    const { status, report, errors } = await runKit([...options, ...threads], ['--relay', host.address], signal)
+    const note = host.hasTrapped ? `${TRAP_NOTE}\n` : ''
+    const ownErrors = errors.replace(/`.* --relay .*`/g, () => Crdt.name)
+    return { status, report: withReplayCall(report, Crdt.name), errors: ownErrors + note }
+  } finally {
+    host.close()
+  }
+}
+
+/** The milliseconds of `--timeout`. The kit itself refuses a wrong value. @param {string[]} options */
+function timeoutOf(options) {
+  const at = options.lastIndexOf('--timeout')
+  const match = at < 0 ? null : /^(.+?)(ms|s|m|h)?$/.exec(options[at + 1] ?? '')
+  if (!match) return undefined
+  const unit = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }[match[2] ?? 's']
+  return Number(match[1]) * Number(unit)
+}
+
+/** Replaces each command for a replay, whose relay leads nowhere once the test has ended. @param {string} report @param {string} name */
+function withReplayCall(report, name) {
+  return report.replace(/^(again: +).*? external (replay .*) -- .* --relay .*$/gm, (_line, label, command) => {
+    /** @type {string[]} */
+    const quoted = command.match(/(?:'[^']*'|\\.|[^\s'\\])+/g)
+    const words = quoted.map((word) => word.replace(/'([^']*)'|\\(.)/g, '$1$2'))
+    const args = words.map((word) => JSON.stringify(word)).join(', ')
+    return `${label}check(${name}, ${args})\n${' '.repeat(label.length)}Without --fresh, the next run of the test also tries this failure first.`
+  })
+}
+
+/**
+ * @param {string[]} options
+ * @param {string[]} adapterArgs The arguments with which the kit starts this file.
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Outcome>}
+ */
+async function runKit(options, adapterArgs, signal) {
+  signal?.throwIfAborted()
+  const program = process.env.CRDT_FUZZ_BIN ?? 'crdt-fuzz'
+  // However this process ends, the system closes the pipe, and the kit then ends too. A file named `-` needs that stream itself.
+  const readsInput = options.includes('-')
+  const lifeline = readsInput ? [] : ['--exit-with-stdin']
+  const args = ['external', ...lifeline, ...options, '--', process.execPath, SELF, ...adapterArgs]
+  const run = spawn(program, args, { stdio: [readsInput ? 'inherit' : 'pipe', 'pipe', 'pipe'] })
+  const stop = () => (run.stdin ? run.stdin.destroy() : run.kill())
+  signal?.addEventListener('abort', stop)
+  try {
+    await once(run, 'spawn').catch((cause) => {
+      throw new Error(`cannot start ${program}: install it, or set CRDT_FUZZ_BIN to its path`, { cause })
+    })
+    const outputs = [run.stdout, run.stderr].map((stream) => (stream ? text(stream) : ''))
+    const [[status], report, errors] = await Promise.all([once(run, 'close'), ...outputs])
+    signal?.throwIfAborted()
+    return { status, report, errors }
+  } finally {
+    signal?.removeEventListener('abort', stop)
+  }
+}
+
+/**
+ * Goes on with the result of a method: at once, unless it is a promise. An `await` would slow down synchronous classes.
+ * @param {unknown} result
+ * @param {(value: any) => unknown} next
+ */
+function after(result, next) {
+  return result instanceof Promise ? result.then(next) : next(result)
+}
+
+/** Does for several steps what `after` does for one. @param {Steps} steps @returns {any} The result, or a promise of it. */
+function drive(steps, step = steps.next()) {
+  while (!step.done) {
+    if (step.value instanceof Promise) {
+      const resume = (/** @type {unknown} */ value) => drive(steps, steps.next(value))
+      const raise = (/** @type {unknown} */ error) => drive(steps, steps.throw(error))
+      return step.value.then(resume, raise)
+    }
+    step = steps.next(step.value)
+  }
+  return step.value
 }
 
 /** The reason why a class cannot be tested. It is no `Error`, because a stack would be slow and of no use. */
@@ -201,8 +330,12 @@ function isWhole([original, copied]) {
   return Object.getOwnPropertyNames(original).length === Object.getOwnPropertyNames(copied).length
 }
 
-/** Whether instances have state that no property shows: in private fields, a built-in base or a `WeakMap`. @param {any} Crdt */
-function hidesState(Crdt) {
+/**
+ * Whether instances have state that no property shows: in private fields, a built-in base or a `WeakMap`.
+ * @param {any} Crdt
+ * @returns {Steps}
+ */
+function* hidesState(Crdt) {
   for (let base = Crdt; base.prototype; base = Object.getPrototypeOf(base)) {
     if (/\bthis\s*\??\.#|\[native code]/.test(Function.prototype.toString.call(base))) return true
   }
@@ -221,15 +354,23 @@ function hidesState(Crdt) {
     return add.call(this, key)
   }
   const parts = new Map()
-  aside(() => {
+  /** @returns {Steps} */
+  function* useReplica() {
     const replica = new Crdt(0)
     parts.set(replica, null)
     copyOrNative({ ...replica }, parts)
-    replica.view()
-    replica.disposeReplica?.()
-  })
-  WeakMap.prototype.set = set
-  WeakSet.prototype.add = add
+    yield replica.view()
+    yield replica.disposeReplica?.()
+  }
+  let used
+  try {
+    used = drive(aside(useReplica()))
+  } finally {
+    // Other code runs while an async method waits, so the watch ends before that.
+    WeakMap.prototype.set = set
+    WeakSet.prototype.add = add
+  }
+  yield used
   return [...keys].some((key) => parts.has(key))
 }
 
@@ -288,21 +429,22 @@ function plainFields(object) {
 /** @param {unknown} value */
 const show = (value) => JSON.stringify(plain(value) ?? null)
 
-/** The fields and the saved form of a replica, unless it saves bytes, as a library does. @param {any} replica */
-function describeSmallType(replica) {
+/** The fields and the saved form of a replica, unless it saves bytes, as a library does. @param {any} replica @returns {Steps} */
+function* describeSmallType(replica) {
   const whole = { depth: null, maxArrayLength: null, maxStringLength: null }
-  const saved = inspect(replica.save(), whole)
+  const saved = inspect(yield replica.save(), whole)
   return /Uint8Array|Buffer/.test(saved) ? undefined : saved + inspect(replica, whole)
 }
 
 /** @param {number} step */
 const sampleChoices = (step) => (step === 0 ? [0, 0, 0, 0, 0] : [...createHash('sha256').update(`${step}`).digest()].slice(0, 5))
 
-/** Runs a check and ignores an exception of the class, which the kit finds again and shrinks. @param {() => void} examine */
-function aside(examine) {
+/** Runs a check and ignores an exception of the class, which the kit finds again and shrinks. @param {Steps} examination @returns {Steps} */
+function* aside(examination) {
+  const reached = reachedHere()
   const before = [...reached]
   try {
-    examine()
+    yield* examination
   } catch (error) {
     if (error instanceof Mistake) throw error
   }
@@ -314,15 +456,16 @@ function aside(examine) {
 function descriptionOf(Crdt, functions) {
   const options = Object.fromEntries(Object.entries(Crdt.options ?? {}).map(([name, value]) => [snakeCase(name), value]))
   const spec = typeof Crdt.spec === 'function' ? undefined : Crdt.spec
-  return { name: Crdt.name, functions, situations: plain(Crdt.situations), options, spec }
+  return { name: Crdt.name || undefined, functions, situations: plain(Crdt.situations), options, spec }
 }
 
 /**
  * Refuses members that would be ignored. The kit itself notices if a method of a group is missing.
  * @param {any} Crdt
  * @param {string[]} methods
+ * @returns {Steps}
  */
-function checkMembers(Crdt, methods, isLive = false) {
+function* checkMembers(Crdt, methods, isLive = false) {
   /** @param {object | null} object @returns {string[]} */
   const namesOf = (object) => (object ? [...Object.getOwnPropertyNames(object), ...namesOf(Object.getPrototypeOf(object))] : [])
   const names = [...namesOf(Crdt), ...namesOf(Crdt.prototype)].filter((name) => !name.startsWith('_'))
@@ -338,13 +481,12 @@ function checkMembers(Crdt, methods, isLive = false) {
     const isStatic = name === 'spec' || name === 'decode'
     const [owner, other] = isStatic ? [Crdt, replica] : [replica, Crdt]
     if (!(name in owner) && typeof other[name] === 'function') fail(`${name} must ${isStatic ? 'be' : 'not be'} static`)
-    if (!isLive && owner[name]?.constructor?.name === 'AsyncFunction') fail(`${name} must not be async`)
     if (Object.hasOwn(replica, name) && typeof replica[name] === 'function') fail(`${name} must be a method, not a field with a function`)
   }
   if (typeof replica.spec === 'string' && !Crdt.spec) fail('spec must be static')
   if (replica.situations && !Crdt.situations) fail('situations must be static')
   if (!Crdt.options && Object.keys(replica.options ?? {}).some((name) => OPTIONS.includes(snakeCase(name)))) fail('options must be static')
-  if (!isLive) replica.disposeReplica?.()
+  if (!isLive) yield replica.disposeReplica?.()
 }
 
 /**
@@ -353,28 +495,33 @@ function checkMembers(Crdt, methods, isLive = false) {
  * @param {string[]} offered
  * @param {Slot} untouched
  * @param {Slot[]} slots
+ * @returns {Steps}
  */
-function checkEditsShow(call, offered, untouched, slots) {
-  const view = (/** @type {unknown} */ slot) => show(call.view(slot))
-  const empty = view(untouched)
+function* checkEditsShow(call, offered, untouched, slots) {
+  const view = (/** @type {unknown} */ slot) => after(call.view(slot), show)
+  const empty = yield view(untouched)
   for (let step = 0; step < 1000; step++) {
     const me = slots[step % slots.length]
     const neighbour = slots.at((step % slots.length) - 1)
     const now = 1000 * (step + 1)
-    const command = call.command(me, sampleChoices(step))
+    const command = yield call.command(me, sampleChoices(step))
     if (offered.includes('edit')) {
-      call.edit(me, now, command)
+      yield call.edit(me, now, command)
     } else {
-      const op = call.prepare(me, now, command)
-      for (const slot of slots) call.effect(slot, op)
+      const op = yield call.prepare(me, now, command)
+      for (const slot of slots) yield call.effect(slot, op)
     }
-    if (view(untouched) !== empty) {
+    if ((yield view(untouched)) !== empty) {
       fail('the view of an untouched replica has changed; keep the state in this, not in static fields or globals')
     }
-    if (view(me) !== empty) return
-    if (offered.includes('merge')) call.merge(me, neighbour)
-    else if (offered.includes('merge_state')) call.merge_state(me, call.export_state(neighbour))
-    if (view(me) !== empty) return
+    if ((yield view(me)) !== empty) return
+    if (offered.includes('merge')) {
+      yield call.merge(me, neighbour)
+    } else if (offered.includes('merge_state')) {
+      const state = yield call.export_state(neighbour)
+      yield call.merge_state(me, state)
+    }
+    if ((yield view(me)) !== empty) return
   }
   fail(`the view is still ${empty} after 1000 edits; view must return the value, and an edit must change it`)
 }
@@ -388,9 +535,11 @@ function checkEditsShow(call, offered, untouched, slots) {
 function inCodeUnits(Crdt, command, view) {
   if (typeof Crdt.spec !== 'string' || Crdt.spec.trim().toLowerCase() !== 'text') return command
   const [verb, index, argument] = command
-  const characters = [...view()]
-  const units = (/** @type {number} */ from, /** @type {number} */ to) => characters.slice(from, to).join('').length
-  return [verb, units(0, index), verb === 'delete' ? units(index, index + argument) : argument]
+  return after(view(), (shown) => {
+    const characters = [...shown]
+    const units = (/** @type {number} */ from, /** @type {number} */ to) => characters.slice(from, to).join('').length
+    return [verb, units(0, index), verb === 'delete' ? units(index, index + argument) : argument]
+  })
 }
 
 /** Holds a replica, which a method may replace by returning a new instance. */
@@ -402,9 +551,15 @@ class Slot {
     this.replica = replica
   }
 
-  /** Takes the result of a method that changes the replica. @param {string} method @param {unknown} result */
+  /**
+   * Takes the result of a method that changes the replica.
+   * @param {string} method
+   * @param {unknown} result
+   * @returns {Promise<void> | void}
+   */
   accept(method, result) {
     if (result === undefined || typeof result === 'boolean') return
+    if (result instanceof Promise) return result.then((settled) => this.accept(method, settled))
     if (!(result instanceof this.Crdt)) {
       const remedy = `it must change this and return nothing, or return a ${this.Crdt.name}`
       fail(`${method} returned a value of the type ${kindOf(result)}; ${remedy}`)
@@ -415,12 +570,12 @@ class Slot {
 
 /** A command of the class. A copy would lose its identity, so every use but the first chooses it again. */
 class Choice {
-  /** @param {Slot} slot @param {number[]} choices */
-  constructor(slot, choices) {
+  /** @param {Slot} slot @param {number[]} choices @param {unknown} value */
+  constructor(slot, choices, value) {
     /** @type {Slot | undefined} */
     this.unusedAt = slot
     this.choices = choices
-    this.value = slot.replica.command(new Pick(choices))
+    this.value = value
     this.label = plain(this.value)
     this.backup = typeof slot.Crdt.spec === 'function' ? copyOrNative(this.value) : undefined
   }
@@ -456,12 +611,12 @@ class Table {
     return value
   }
 
-  /** @param {number[]} numbers */
-  drop(numbers) {
+  /** @param {number[]} numbers @returns {Steps} */
+  *drop(numbers = [...this.#values.keys()]) {
     for (const number of numbers) {
       const value = this.#values.get(number)
       this.#values.delete(number)
-      if (value instanceof Slot) value.replica.disposeReplica?.()
+      if (value instanceof Slot && value.replica.disposeReplica) yield value.replica.disposeReplica()
     }
   }
 }
@@ -477,11 +632,12 @@ const canExport = (Crdt) => STATE_METHODS.every((method) => method in Crdt.proto
 
 /** @param {any} Crdt @param {unknown} saved @returns {any} */
 function load(Crdt, saved) {
-  const replica = Crdt.load(copy(saved))
-  if (typeof replica?.view !== 'function') {
-    fail(`load returned a value of the type ${kindOf(replica)}; it must return a ${Crdt.name}`)
-  }
-  return replica
+  return after(Crdt.load(copy(saved)), (replica) => {
+    if (typeof replica?.view !== 'function') {
+      fail(`load returned a value of the type ${kindOf(replica)}; it must return a ${Crdt.name}`)
+    }
+    return replica
+  })
 }
 
 /**
@@ -497,9 +653,14 @@ function stateFunctionsOf(Crdt) {
   let isOpaque
   let checkedMerges = 0
 
-  /** A copy of a replica's fields, if they are plain data and its whole state. @param {object} replica */
+  /** A copy of a replica's fields, if they are plain data and its whole state. @param {object} replica @returns {unknown} */
   function fieldsOf(replica) {
-    isOpaque ??= hidesState(Crdt)
+    if (isOpaque === undefined) {
+      return after(drive(hidesState(Crdt)), (hides) => {
+        isOpaque = hides
+        return fieldsOf(replica)
+      })
+    }
     if (isOpaque) return undefined
     const copies = new Map()
     const fields = copyOrNative({ ...replica }, copies)
@@ -508,86 +669,100 @@ function stateFunctionsOf(Crdt) {
     return [...copies].every(isWhole) ? fields : undefined
   }
 
-  const snapshot = (/** @type {any} */ replica) => (saves ? copy(replica.save()) : fieldsOf(replica))
+  const snapshot = (/** @type {any} */ replica) => (saves ? after(replica.save(), copy) : fieldsOf(replica))
   const restore = (/** @type {unknown} */ state) =>
     saves ? load(Crdt, state) : Object.assign(Object.create(Crdt.prototype), copy(state))
 
   /** A copy of the fields was never constructed, so it owns nothing. @param {any} restored */
   function release(restored) {
-    if (saves) restored.disposeReplica?.()
+    return saves ? restored.disposeReplica?.() : undefined
   }
 
-  /** @param {any} other @param {unknown} state */
-  function checkUnchanged(other, state) {
-    const before = restore(state)
-    if (show(other.view()) !== show(before.view())) fail('merge must not change the other replica')
-    release(before)
+  /** @param {any} other @param {unknown} state @returns {Steps} */
+  function* checkUnchanged(other, state) {
+    const before = yield restore(state)
+    const shown = show(yield other.view())
+    const shownBefore = show(yield before.view())
+    if (shown !== shownBefore) fail('merge must not change the other replica')
+    yield release(before)
   }
 
-  /** @param {Slot} slot @param {unknown} state */
-  function mergeSnapshot(slot, state) {
-    const other = restore(state)
-    slot.accept('merge', slot.replica.merge(other))
+  /** @param {Slot} slot @param {unknown} state @returns {Steps} */
+  function* mergeSnapshot(slot, state) {
+    const other = yield restore(state)
+    yield slot.accept('merge', slot.replica.merge(other))
     if (checkedMerges < CHECKED_MERGES) {
       checkedMerges++
-      aside(() => checkUnchanged(other, state))
+      yield* aside(checkUnchanged(other, state))
     }
-    if (slot.replica !== other) release(other)
+    if (slot.replica !== other) yield release(other)
+  }
+
+  /** @param {any} replica @returns {Steps} */
+  function* fingerprint(replica) {
+    let state = yield fieldsOf(replica)
+    if (state === undefined && saves) state = yield* describeSmallType(replica)
+    return state && createHash('sha256').update(serialize(state)).digest('base64')
   }
 
   return {
     merge(slot, other) {
-      const state = snapshot(other.replica)
-      if (state === undefined) slot.accept('merge', slot.replica.merge(other.replica))
-      else mergeSnapshot(slot, state)
+      return after(snapshot(other.replica), (state) => {
+        if (state === undefined) return slot.accept('merge', slot.replica.merge(other.replica))
+        return drive(mergeSnapshot(slot, state))
+      })
     },
     export_state({ replica }) {
-      if (exports) return copy(replica.exportState())
-      const state = snapshot(replica)
-      if (state === undefined && !saves) {
-        fail('a replica cannot be copied to a second build; give the class `exportState()` and `mergeState(state)`')
-      }
-      return state
+      if (exports) return after(replica.exportState(), copy)
+      return after(snapshot(replica), (state) => {
+        if (state === undefined && !saves) {
+          fail('a replica cannot be copied to a second build; give the class `exportState()` and `mergeState(state)`')
+        }
+        return state
+      })
     },
     merge_state(slot, state) {
-      if (exports) slot.accept('mergeState', slot.replica.mergeState(copy(state)))
-      else mergeSnapshot(slot, state)
+      if (exports) return slot.accept('mergeState', slot.replica.mergeState(copy(state)))
+      return drive(mergeSnapshot(slot, state))
     },
-    fingerprint({ replica }) {
-      const state = fieldsOf(replica) ?? (saves ? describeSmallType(replica) : undefined)
-      return state && createHash('sha256').update(serialize(state)).digest('base64')
+    fingerprint: ({ replica }) => drive(fingerprint(replica)),
+    internals({ replica }) {
+      const state = saves ? replica.save() : { ...replica }
+      return after(state, (settled) => inspect(settled, { depth: 6, compact: true, breakLength: Infinity }))
     },
-    internals: ({ replica }) =>
-      inspect(saves ? replica.save() : { ...replica }, { depth: 6, compact: true, breakLength: Infinity }),
   }
 }
 
-/** @param {any} Crdt @param {any} functions */
-function describeClass(Crdt, functions) {
+/** @param {any} Crdt @param {any} functions @returns {Steps} */
+function* describeClass(Crdt, functions) {
   const merges = has(Crdt, 'merge')
   // Beside `merge`, a method such as `mergeState` may be a helper.
   const methods = merges ? METHODS : [...METHODS, ...STATE_METHODS]
-  aside(() => checkMembers(Crdt, [...methods, 'merge', 'disposeReplica']))
+  yield* aside(checkMembers(Crdt, [...methods, 'merge', 'disposeReplica']))
   const offered = methods.filter((method) => has(Crdt, method)).map(snakeCase)
   offered.push('create', 'drop', 'internals', 'fingerprint', 'pack', 'unpack')
   if (canSave(Crdt)) offered.push('save', 'load')
   if (merges) offered.push('export_state', 'merge_state')
   if (merges && (canExport(Crdt) || !canSave(Crdt))) offered.push('merge')
-  // A specification reports an edit without effect itself.
-  if (typeof Crdt.spec !== 'string') {
-    aside(() => {
-      const slots = [0, 0, 1, 2, 3].map((number) => functions.create(number))
-      checkEditsShow(functions, offered, slots[0], slots.slice(1))
-      for (const { replica } of slots) replica.disposeReplica?.()
-    })
-  }
   const description = descriptionOf(Crdt, offered)
-  aside(() => {
-    // A replica of plain data is a small type, and not the document of a library.
+
+  /** @returns {Steps} */
+  function* tryEdits() {
+    const slots = [0, 0, 1, 2, 3].map((number) => functions.create(number))
+    yield* checkEditsShow(functions, offered, slots[0], slots.slice(1))
+    for (const { replica } of slots) yield replica.disposeReplica?.()
+  }
+
+  /** A replica of plain data is a small type, and not the document of a library. @returns {Steps} */
+  function* chooseThoroughness() {
     const slot = functions.create(0)
-    description.options.thorough ??= typeof functions.fingerprint(slot) === 'string'
-    slot.replica.disposeReplica?.()
-  })
+    description.options.thorough ??= typeof (yield functions.fingerprint(slot)) === 'string'
+    yield slot.replica.disposeReplica?.()
+  }
+
+  // A specification reports an edit without effect itself.
+  if (typeof Crdt.spec !== 'string') yield* aside(tryEdits())
+  yield* aside(chooseThoroughness())
   return { protocol: 2, ...description }
 }
 
@@ -597,6 +772,8 @@ function describeClass(Crdt, functions) {
  * @param {Table} table
  */
 function functionsOf(Crdt, table) {
+  const slotOf = (/** @type {unknown} */ replica) => new Slot(Crdt, replica)
+
   /** @param {Slot} slot @param {unknown} command */
   const commandFor = (slot, command) =>
     command instanceof Choice ? command.forEdit(slot) : inCodeUnits(Crdt, command, () => slot.replica.view())
@@ -609,26 +786,26 @@ function functionsOf(Crdt, table) {
 
   /** @type {Record<string, Call>} */
   const functions = {
-    describe: () => describeClass(Crdt, functions),
-    create: (number) => new Slot(Crdt, new Crdt(number)),
-    drop: (...numbers) => table.drop(numbers),
-    command: (slot, choices) => new Choice(slot, choices),
-    edit: (slot, now, command) => slot.accept('edit', slot.replica.edit(now, commandFor(slot, command))),
-    view: ({ replica }) => plain(replica.view()),
-    version: ({ replica }) => copyOrNative(replica.version()),
-    delta_since: ({ replica }, version) => copy(replica.deltaSince(handOut(version))),
+    describe: () => drive(describeClass(Crdt, functions)),
+    create: (number) => slotOf(new Crdt(number)),
+    drop: (...numbers) => drive(table.drop(numbers)),
+    command: (slot, choices) => after(slot.replica.command(new Pick(choices)), (value) => new Choice(slot, choices, value)),
+    edit: (slot, now, command) => after(commandFor(slot, command), (chosen) => slot.accept('edit', slot.replica.edit(now, chosen))),
+    view: ({ replica }) => after(replica.view(), plain),
+    version: ({ replica }) => after(replica.version(), copyOrNative),
+    delta_since: ({ replica }, version) => after(replica.deltaSince(handOut(version)), copy),
     apply_delta: (slot, delta) => slot.accept('applyDelta', slot.replica.applyDelta(copy(delta))),
-    combine_deltas: ({ replica }, ...deltas) => copy(replica.combineDeltas(deltas.map(handOut))),
-    prepare: (slot, now, command) => copy(slot.replica.prepare(now, commandFor(slot, command))),
+    combine_deltas: ({ replica }, ...deltas) => after(replica.combineDeltas(deltas.map(handOut)), copy),
+    prepare: (slot, now, command) => after(commandFor(slot, command), (chosen) => after(slot.replica.prepare(now, chosen), copy)),
     effect: (slot, op) => slot.accept('effect', slot.replica.effect(copy(op))),
-    combine_ops: ({ replica }, ...ops) => copy(replica.combineOps(ops.map(handOut))),
-    invariant: ({ replica }) => plain(replica.invariant()),
+    combine_ops: ({ replica }, ...ops) => after(replica.combineOps(ops.map(handOut)), copy),
+    invariant: ({ replica }) => after(replica.invariant(), plain),
     reborn: (slot, number) => slot.accept('reborn', slot.replica.reborn(number)),
-    save: ({ replica }) => copy(replica.save()),
-    load: (saved) => new Slot(Crdt, load(Crdt, saved)),
-    encode: ({ replica }) => [...replica.encode()],
-    decode: (number, bytes) => new Slot(Crdt, Crdt.decode(number, Uint8Array.from(bytes))),
-    spec: (history) => plain(Crdt.spec(history.map(withCommand))),
+    save: ({ replica }) => after(replica.save(), copy),
+    load: (saved) => after(load(Crdt, saved), slotOf),
+    encode: ({ replica }) => after(replica.encode(), (bytes) => [...bytes]),
+    decode: (number, bytes) => after(Crdt.decode(number, Uint8Array.from(bytes)), slotOf),
+    spec: (history) => after(Crdt.spec(history.map(withCommand)), plain),
     pack,
     unpack,
     ...stateFunctionsOf(Crdt),
@@ -670,29 +847,104 @@ function liveFunctionsOf(Replica) {
   const offered = Object.entries(methods).filter(([name]) => name in Replica.prototype)
   const functions = Object.fromEntries(offered.map(([name, method]) => [snakeCase(name), method]))
   const describe = () => {
-    aside(() => checkMembers(Replica, Object.keys(methods), true))
+    drive(aside(checkMembers(Replica, Object.keys(methods), true)))
     if (typeof Replica.spec === 'function') fail('the spec of a live system must be the name of a ready-made one')
     return descriptionOf(Replica, Object.keys(functions))
   }
   return { ...functions, describe_live: describe }
 }
 
-/** @param {unknown} result */
-function resultReply(result = null) {
-  if (reached.size === 0) return result === null ? NO_RESULT : `{"result":${JSON.stringify(result)}}\n`
-  const reply = JSON.stringify({ result, reached: [...reached] })
-  reached.clear()
-  return `${reply}\n`
+/** Reads the frames that have a file from a stack, the innermost first. @param {Error} error @returns {Frame[]} */
+function framesOf(error) {
+  const stack = String(error.stack ?? '')
+  // A message may quote another stack.
+  const messageAt = error.message ? stack.indexOf(error.message) : -1
+  const trace = messageAt < 0 ? stack : stack.slice(messageAt + error.message.length)
+  const matches = trace.matchAll(/^ +at (?:async )?(?:(.*?) \()?(.+?):(?:(\d+):(\d+)|wasm-function\[\d+]:\w+)\)?$/gm)
+  return Array.from(matches, ([, name = '', source, line = 0, column = 0]) => {
+    const file = source.startsWith('file:///') ? fileURLToPath(source) : source
+    return { name, file, line: Number(line), column: Number(column) }
+  })
 }
 
-/** @param {unknown} error */
-function errorReply(error) {
-  reached.clear()
-  if (error instanceof Mistake) return `${JSON.stringify({ fatal: error.message })}\n`
-  const place = error instanceof Error ? /^ +at (?:.*[/\\])?(.*?)\)?$/m.exec(error.stack ?? '')?.[1] : undefined
-  // After a trap, a WebAssembly module may fail on everything, and shrinking would blame the wrong steps.
-  const poisoned = (error instanceof Error && error.name === 'RuntimeError') || undefined
-  return `${JSON.stringify({ error: place ? `${error} (${place})` : String(error), poisoned })}\n`
+/** Only a file has an absolute path, and WebAssembly has no lines. @param {Frame} frame */
+function isUsers({ file, line }) {
+  return isAbsolute(file) && line > 0 && !basename(file).startsWith('crdt-fuzz') && !/[/\\]node_modules[/\\]/.test(file)
+}
+
+/** @param {Frame} frame */
+function showFrame({ name, file, line, column }) {
+  const path = isAbsolute(file) ? relative(process.cwd(), file) : file
+  const place = line > 0 ? `${path}:${line}:${column}` : path
+  const shown = name ? `${name} (${place})` : place
+  return shown.length > FRAME_CHARACTERS ? `…${shown.slice(1 - FRAME_CHARACTERS)}` : shown
+}
+
+/** After a trap, a WebAssembly module may fail on everything, and shrinking would blame the wrong steps. @param {unknown} error */
+const isTrap = (error) => error instanceof Error && error.name === 'RuntimeError'
+
+/** Words the replies of one connection. */
+class Replies {
+  hasTrapped = false
+  #reached = reachedHere()
+  /** The lines of each file that a stack has named, and whether it defines the class. @type {Map<string, { lines: string[], defines: boolean }>} */
+  #sources = new Map()
+  #definition
+  #module
+
+  /** @param {string} name The name of the class. @param {string} [module] The file that exports it, if that is known. */
+  constructor(name, module) {
+    // Compilers put an underscore before the name of a class that refers to itself.
+    const word = `_?${name.replace(/^_/, '').replace(/[^\p{L}\p{N}_]/gu, '.')}`
+    this.#definition = name ? new RegExp(`\\bclass\\s+${word}[\\s{<]|\\b${word}\\s*=\\s*class\\b`) : undefined
+    this.#module = module
+  }
+
+  /** @param {unknown} result */
+  result(result = null) {
+    if (this.#reached.size === 0) return result === null ? NO_RESULT : `{"result":${JSON.stringify(result)}}\n`
+    const reply = JSON.stringify({ result, reached: [...this.#reached] })
+    this.#reached.clear()
+    return `${reply}\n`
+  }
+
+  /** @param {unknown} error */
+  error(error) {
+    this.#reached.clear()
+    if (error instanceof Mistake) return `${JSON.stringify({ fatal: error.message })}\n`
+    if (!(error instanceof Error || types.isNativeError(error))) return `${JSON.stringify({ error: String(error), type: kindOf(error) })}\n`
+    const origin = /^ +at (?:.*[/\\])?(.*?)\)?$/m.exec(error.stack ?? '')?.[1]
+    const message = origin ? `${error} (${origin})` : String(error)
+    const poisoned = isTrap(error) || undefined
+    if (poisoned) this.hasTrapped = true
+    return `${JSON.stringify({ error: message, type: kindOf(error), ...this.#locate(error), poisoned })}\n`
+  }
+
+  /** The line of the user's code that is to blame, and the stack. @param {Error} error */
+  #locate(error) {
+    const frames = framesOf(error).filter(({ file }) => file !== SELF && !file.startsWith('node:'))
+    const users = frames.filter(isUsers)
+    const blamed = users.find(({ file }) => this.#source(file).defines) ?? users.find(({ file }) => file === this.#module) ?? users[0]
+    const shown = frames.slice(0, STACK_FRAMES)
+    if (!blamed) return { stack: shown.map(showFrame) }
+    if (!shown.includes(blamed)) shown[STACK_FRAMES - 1] = blamed
+    const code = this.#source(blamed.file).lines[blamed.line - 1]?.trim()
+    return { place: { file: basename(blamed.file), line: blamed.line, code }, stack: shown.map(showFrame) }
+  }
+
+  /** A class does not tell its file, so the files of a stack are searched for its definition. @param {string} file */
+  #source(file) {
+    let source = this.#sources.get(file)
+    if (source) return source
+    try {
+      const code = readFileSync(file, 'utf8')
+      source = { lines: code.split('\n'), defines: this.#definition?.test(code) ?? false }
+    } catch {
+      source = { lines: [], defines: false }
+    }
+    this.#sources.set(file, source)
+    return source
+  }
 }
 
 /** Writes at once, since a stream might still hold the replies when the next call crashes. @param {string} replies */
@@ -711,7 +963,7 @@ function send(replies) {
   }
 }
 
-/** Reads requests from standard input. */
+/** Reads requests from standard input, or from a socket. */
 class Input {
   #buffer = Buffer.alloc(1 << 16)
   #decoder = new StringDecoder()
@@ -719,9 +971,9 @@ class Input {
   /** @type {AsyncIterator<Buffer> | undefined} */
   #stream
 
-  /** Lets the event loop run while it waits, which is slower. */
-  stopBlocking() {
-    this.#stream = process.stdin[Symbol.asyncIterator]()
+  /** Lets the event loop run while it waits, which is slower. @param {AsyncIterable<Buffer>} stream */
+  stopBlocking(stream = process.stdin) {
+    this.#stream = stream[Symbol.asyncIterator]()
   }
 
   /** The requests that have arrived, or none at the end of the input. @returns {Promise<Request[]>} */
@@ -752,55 +1004,245 @@ class Input {
   }
 }
 
-/** @param {any} functions @param {Table} table @param {Request} request */
-function answer(functions, table, { call, args, keep }) {
-  for (let at = 0; at < args.length; at++) args[at] = table.resolve(args[at])
-  const result = functions[call](...args)
-  if (keep === undefined) return resultReply(result)
-  table.keep(keep, result)
-  return resultReply(result instanceof Choice ? result.label : null)
-}
+/** Answers the requests of one connection, which has its own kept values. */
+class Session {
+  #table = new Table()
+  #functions
+  #replies
+  #send
+  /** The replies that are not sent yet. */
+  #unsent = ''
+  #turnedAt = clock()
+  #isAsync = false
+  #isClosed = false
 
-/** @param {unknown} Crdt @param {Input} input @param {Request[]} first */
-async function serveClass(Crdt, input, first) {
-  const table = new Table()
-  const functions = functionsOf(Crdt, table)
-  let turnedAt = clock()
-  for (let requests = first; requests.length > 0; requests = await input.read()) {
-    let replies = ''
-    for (const request of requests) {
-      try {
-        replies += answer(functions, table, request)
-      } catch (error) {
-        // The next call may crash on the damaged replica, which must not hide this error.
-        send(replies + errorReply(error))
-        replies = ''
+  /** @param {unknown} Crdt @param {Replies} replies @param {(replies: string) => void} send */
+  constructor(Crdt, replies, send) {
+    this.#functions = functionsOf(Crdt, this.#table)
+    this.#replies = replies
+    this.#send = send
+  }
+
+  /**
+   * @param {Input} input
+   * @param {Request[]} first
+   * @param {(work: () => any) => any} watch Runs synchronous work, and may interrupt it.
+   */
+  async serve(input, first, watch = (work) => work()) {
+    for (let requests = first; requests.length > 0; requests = await input.read()) {
+      const open = requests.reverse()
+      while (open.length > 0 && !this.#isClosed) {
+        // A watch costs a thread, which is too much for each call of an async class.
+        const pending = this.#isAsync ? this.#answerSome(open) : watch(() => this.#answerSome(open))
+        if (pending) await pending
+        if (this.#isTurnOver()) await this.#turn()
       }
-      if (Math.abs(clock() - turnedAt) >= TURN_MS) {
-        send(replies)
-        replies = ''
-        // Libraries free their WebAssembly memory in finalizers, which only the event loop runs.
-        await setImmediate()
-        turnedAt = clock()
-      }
+      // A rejected promise must end the process during its own schedule.
+      await nextTurn()
+      this.#flush()
     }
-    // A rejected promise must end the process during its own schedule.
-    await setImmediate()
-    send(replies)
+  }
+
+  /** Stops calling the class, and disposes of the replicas that are left, since a test's process goes on. */
+  close() {
+    this.#isClosed = true
+    return drive(aside(this.#table.drop()))
+  }
+
+  /** Takes requests from the end of the list, until one has to wait or the turn is over. @param {Request[]} open */
+  #answerSome(open) {
+    for (let request = open.pop(); request; request = open.pop()) {
+      try {
+        const result = this.#call(request)
+        if (result instanceof Promise) return this.#answerLater(request, result)
+        this.#answer(request, result)
+      } catch (error) {
+        this.#report(error)
+      }
+      if (this.#isTurnOver()) break
+    }
+    return undefined
+  }
+
+  /** @param {Request} request */
+  #call({ call, args }) {
+    for (let at = 0; at < args.length; at++) args[at] = this.#table.resolve(args[at])
+    return this.#functions[call](...args)
+  }
+
+  /** @param {Request} request @param {unknown} result */
+  #answer({ keep }, result) {
+    if (keep === undefined) {
+      this.#unsent += this.#replies.result(result)
+    } else {
+      this.#table.keep(keep, result)
+      this.#unsent += this.#replies.result(result instanceof Choice ? result.label : null)
+    }
+  }
+
+  /** @param {Request} request @param {Promise<unknown>} result */
+  async #answerLater(request, result) {
+    this.#isAsync = true
+    try {
+      this.#answer(request, await result)
+    } catch (error) {
+      this.#report(error)
+    }
+  }
+
+  /** @param {unknown} error */
+  #report(error) {
+    this.#unsent += this.#replies.error(error)
+    // The next call may crash on the damaged replica, which must not hide this error.
+    this.#flush()
+  }
+
+  #isTurnOver() {
+    return Math.abs(clock() - this.#turnedAt) >= TURN_MS
+  }
+
+  async #turn() {
+    this.#flush()
+    // Libraries free their WebAssembly memory in finalizers, which only the event loop runs. So does a test's time limit.
+    await nextTurn()
+    this.#turnedAt = clock()
+  }
+
+  #flush() {
+    if (this.#unsent) this.#send(this.#unsent)
+    this.#unsent = ''
   }
 }
 
-/** @param {unknown} Replica @param {Input} input @param {Request[]} first */
-async function serveLive(Replica, input, first) {
+/** Serves a class in the test's process, on a socket in a folder that only this user can enter. */
+class Host {
+  /** How many hosts are open, and the limit of stacks from before the first. */
+  static #count = 0
+  static #stackTraceLimit = 0
+
+  #Crdt
+  #timeout
+  #hasHung = false
+  #folder
+  #server = createServer((socket) => reachedInConnection.run(new Set(), () => this.#serve(socket)))
+  /** @type {Map<import('node:net').Socket, Session>} */
+  #sessions = new Map()
+  /** @type {Replies[]} */
+  #replies = []
+  #watched = createContext({ work: undefined })
+  #script = new Script('work()')
+
+  /** @param {Function} Crdt @param {number | undefined} timeout The user's limit for a reply, in milliseconds. */
+  constructor(Crdt, timeout) {
+    this.#Crdt = Crdt
+    this.#timeout = timeout
+    const isWindows = process.platform === 'win32'
+    const parent = isWindows || Buffer.byteLength(tmpdir()) <= SOCKET_FOLDER_BYTES ? tmpdir() : '/tmp'
+    this.#folder = mkdtempSync(join(parent, 'crdt-fuzz-'))
+    this.address = isWindows ? join('\\\\?\\pipe', this.#folder) : join(this.#folder, 'socket')
+    if (Host.#count === 0) Host.#stackTraceLimit = Error.stackTraceLimit
+    Host.#count++
+    keepWholeStacks()
+  }
+
+  get hasTrapped() {
+    return this.#replies.some((replies) => replies.hasTrapped)
+  }
+
+  async listen() {
+    this.#server.listen(this.address)
+    await once(this.#server, 'listening')
+  }
+
+  close() {
+    this.#server.close()
+    for (const socket of this.#sessions.keys()) this.#end(socket)
+    rmSync(this.#folder, { recursive: true, force: true })
+    Host.#count--
+    if (Host.#count > 0) return
+    Error.stackTraceLimit = Host.#stackTraceLimit
+    // Tracking the connections slows down every promise of the process.
+    reachedInConnection.disable()
+  }
+
+  /** @param {import('node:net').Socket} socket */
+  async #serve(socket) {
+    const replies = new Replies(this.#Crdt.name)
+    const session = new Session(this.#Crdt, replies, (lines) => void socket.write(lines))
+    const input = new Input()
+    this.#replies.push(replies)
+    this.#sessions.set(socket, session)
+    // The kit kills a relay whenever it has no more use for it, so a broken socket is no failure.
+    socket.on('error', () => {})
+    socket.on('close', () => this.#end(socket))
+    input.stopBlocking(socket)
+    let isFirst = true
+    const watch = (/** @type {() => unknown} */ work) => {
+      const limit = this.#patience(isFirst)
+      isFirst = false
+      return this.#watch(work, limit)
+    }
+    try {
+      await session.serve(input, await input.read(), watch)
+    } catch (error) {
+      // After an endless loop, the silence tells the kit of the hang. It shrinks that over new connections.
+      if (/** @type {any} */ (error)?.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') this.#hasHung = true
+      else socket.end(replies.error(new Mistake(`cannot answer the kit: ${error}`)))
+    }
+  }
+
+  /** How long the kit waits for a reply. It is less patient while it shrinks a hang. @param {boolean} isFirst */
+  #patience(isFirst) {
+    if (!this.#hasHung) return this.#timeout ?? (isFirst ? FIRST_REPLY_MS : REPLY_MS)
+    const timeout = this.#timeout ?? REPLY_MS
+    return Math.min(timeout, Math.max(timeout / 5, 1000))
+  }
+
+  /** Only the time limit of a script can stop an endless loop on this thread. @param {() => unknown} work @param {number} limit */
+  #watch(work, limit) {
+    this.#watched.work = work
+    return this.#script.runInContext(this.#watched, { timeout: Math.ceil(limit) + TURN_MS })
+  }
+
+  /** @param {import('node:net').Socket} socket */
+  #end(socket) {
+    const session = this.#sessions.get(socket)
+    this.#sessions.delete(socket)
+    socket.destroy()
+    void session?.close()
+  }
+}
+
+/** The line of the class may lie below any number of a library's frames. */
+function keepWholeStacks() {
+  Error.stackTraceLimit = Infinity
+}
+
+/** Connects the standard streams to a `Host`. @param {string} address */
+function relay(address) {
+  const socket = connect(address)
+  socket.on('error', (error) => {
+    console.error(`crdt-fuzz.mjs: the test that runs the class is gone: ${error.message}`)
+    process.exitCode = 2
+  })
+  socket.on('close', () => process.stdin.destroy())
+  // The host may still be waiting for a promise, which must not keep this process running.
+  process.stdin.on('end', () => process.exit())
+  process.stdin.pipe(socket)
+  socket.pipe(process.stdout)
+}
+
+/** @param {unknown} Replica @param {Replies} replies @param {Input} input @param {Request[]} first */
+async function serveLive(Replica, replies, input, first) {
   const functions = liveFunctionsOf(Replica)
   input.stopBlocking()
   for (let requests = first; requests.length > 0; requests = await input.read()) {
     for (const { call, args } of requests) {
-      reached.clear()
+      reachedInProcess.clear()
       try {
-        send(resultReply(await functions[call]?.(...args)))
+        send(replies.result(await functions[call]?.(...args)))
       } catch (error) {
-        send(errorReply(error))
+        send(replies.error(error))
       }
     }
   }
@@ -817,6 +1259,15 @@ async function importClass(file, name) {
   return candidates.find((candidate) => candidate?.prototype) ?? fail(`${file} does not export a class as ${name}`)
 }
 
+/** A loader or a test runner may use a path that names no file. @param {string} path */
+function realPathOf(path) {
+  try {
+    return realpathSync(path)
+  } catch {
+    return path
+  }
+}
+
 /** @param {string[]} args */
 async function serve([file, name = 'default']) {
   if (file === undefined) {
@@ -825,19 +1276,30 @@ async function serve([file, name = 'default']) {
   }
   // Only replies may reach standard output, so whatever the class prints goes to standard error.
   process.stdout.write = process.stderr.write.bind(process.stderr)
+  // With nothing left to wait for, Node would end without a word.
+  process.once('beforeExit', () => {
+    console.error('crdt-fuzz.mjs: a promise of the class can never settle')
+    process.exitCode = 2
+  })
   const input = new Input()
   const first = await input.read()
   try {
     const Crdt = await importClass(file, name)
-    if (['describe_live', 'start'].includes(first[0]?.call ?? '')) await serveLive(Crdt, input, first)
-    else await serveClass(Crdt, input, first)
+    keepWholeStacks()
+    const replies = new Replies(Crdt.name, realPathOf(file))
+    if (['describe_live', 'start'].includes(first[0]?.call ?? '')) await serveLive(Crdt, replies, input, first)
+    else await new Session(Crdt, replies, send).serve(input, first)
   } catch (error) {
     if (!(error instanceof Mistake)) throw error
-    send(errorReply(error))
+    send(new Replies(name).error(error))
   }
   // The timers and sockets of replicas would keep the process running.
   process.stderr.write('', () => process.exit())
 }
 
-// The class may import this module, so it must not wait here.
-if (process.argv[1] && realpathSync(process.argv[1]) === SELF) void serve(process.argv.slice(2))
+if (process.argv[1] && realPathOf(process.argv[1]) === SELF) {
+  const args = process.argv.slice(2)
+  // The class may import this module, so it must not wait here.
+  if (args[0] === '--relay') relay(args[1])
+  else void serve(args)
+}

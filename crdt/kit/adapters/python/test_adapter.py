@@ -328,3 +328,55 @@ def test_protocol_keeps_a_native_version_and_combines_deltas():
 
 def test_protocol_disposes_of_a_replica_once():
     assert last_reply(CountsDisposals, ask("drop", 0, 0, 2, 99), ask("view", B)) == {"result": 1}
+
+
+SHELF = """
+import json
+from library import descend
+
+class Shelf:
+    def __init__(self, replica): pass
+    def view(self):
+        return descend(30)
+    async def invariant(self):
+        json.loads("{")
+    def command(self, pick):
+        return pick.one_of([])
+"""
+LIBRARY = """
+def descend(depth):
+    return descend(depth - 1) if depth else {}["book"]
+"""
+
+
+@pytest.fixture
+def error_of(tmp_path):
+    (tmp_path / "shelf.py").write_text(SHELF)
+    (tmp_path / "library.py").write_text(LIBRARY)
+
+    def run(request):
+        lines = f"{json.dumps(keep(0, 'create', 0))}\n{json.dumps(request)}\n"
+        output = subprocess.check_output([sys.executable, crdt_fuzz.__file__, "shelf.py", "Shelf"], input=lines, text=True, cwd=tmp_path)
+        return json.loads(output.splitlines()[-1])
+
+    return run
+
+
+def test_protocol_names_the_line_of_the_class_below_a_deep_library(error_of):
+    assert error_of(ask("view", A)) == {
+        "error": "KeyError: 'book' (library.py:3, in descend)",
+        "type": "KeyError",
+        "place": {"file": "shelf.py", "line": 8, "code": "return descend(30)"},
+        "stack": ["library.py:3, in descend"] * 11 + ["shelf.py:8, in view"],
+    }
+
+
+def test_protocol_names_the_line_of_an_async_invariant(error_of):
+    reply = error_of(ask("invariant", A))
+    assert reply["type"] == "JSONDecodeError"
+    assert reply["place"] == {"file": "shelf.py", "line": 10, "code": 'json.loads("{")'}
+    assert reply["stack"][-1] == "shelf.py:10, in invariant"
+
+
+def test_protocol_leaves_the_adapter_out_of_a_stack(error_of):
+    assert error_of(keep(1, "command", A, [0] * 5))["stack"] == ["shelf.py:12, in command"]

@@ -1,0 +1,3 @@
+export function higher(a: number, b: number): number {
+  return Math.max(a, b)
+}
