@@ -46,7 +46,7 @@ def hunt(tool: Tool, library: Library, bug: Bug, seed: int, budget: float) -> Re
     spent = 0.0
     rejected = 0
     while spent < budget:
-        search = tool.search(faulty, seed + rejected, budget - spent)
+        search = tool.search_against(faulty, fixed, seed + rejected, budget - spent)
         spent += search.run.seconds
         if search.counterexample and replay(tool, fixed, search.counterexample).status == 0:
             failure = replay(tool, faulty, search.counterexample)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -39,6 +40,9 @@ class Tool(Protocol):
     def search(self, subject: Subject, seed: int, budget: float, wall_seconds: int = DAY) -> Search:
         """Runs until the first failure, and does not shrink it."""
 
+    def search_against(self, subject: Subject, fixed: Subject, seed: int, budget: float) -> Search:
+        """Runs until a failure that the fixed release may lack."""
+
     def replay_command(self, subject: Subject, file: Path) -> cpu.Command: ...
 
 
@@ -58,12 +62,15 @@ class Kit:
             raise SetupError("cannot find crdt-fuzz: install it, or set CRDT_FUZZ_BIN to its path")
         self.program = os.path.abspath(program)
 
-    def command(self, subject: Subject, *options: str | Path) -> cpu.Command:
+    def adapter_command(self, subject: Subject) -> list[str]:
         registry = subject.release.registry
         language = "javascript" if registry == "npm" else "python"
         code = subprocess.check_output([self.program, "adapter", language])
         adapter = subject.release.place(f"crdt_fuzz{subject.module.suffix}", code)
-        return [self.program, "external", *options, "--", *INTERPRETERS[registry], adapter, subject.module, "Replica"]
+        return [*INTERPRETERS[registry], str(adapter), str(subject.module), "Replica"]
+
+    def command(self, subject: Subject, *options: str | Path) -> cpu.Command:
+        return [self.program, "external", *options, "--", *self.adapter_command(subject)]
 
     def fuzz_command(self, subject: Subject, seed: int, wall_seconds: int, *options: str | Path) -> cpu.Command:
         limits = ["--threads", "1", "--seed", str(seed), "--for", f"{wall_seconds}s"]
@@ -73,14 +80,21 @@ class Kit:
         return self.command(subject, "replay", file)
 
     def search(self, subject: Subject, seed: int, budget: float, wall_seconds: int = DAY) -> Search:
-        command = self.fuzz_command(subject, seed, wall_seconds, "--json", "--shrink-for", "0")
+        return self.run(self.fuzz_command(subject, seed, wall_seconds, "--json", "--shrink-for", "0"), budget)
+
+    def search_against(self, subject: Subject, fixed: Subject, seed: int, budget: float) -> Search:
+        """The fixed release and the shrinking, which shows the commands to steer around, count towards the budget."""
+        options = ["--json", "--shrink-for", "2s", "--against", shlex.join(self.adapter_command(fixed))]
+        return self.run(self.fuzz_command(subject, seed, DAY, *options), budget)
+
+    def run(self, command: cpu.Command, budget: float) -> Search:
         with tempfile.TemporaryDirectory() as folder:
             run = cpu.run(command, budget, Path(folder))
         if run.status is None:
             return Search(run, 0, None)
         if not run.output:
             raise SetupError(run.errors)
-        report = json.loads(run.output)
+        report = json.loads(run.output.splitlines()[0])
         return Search(run, report["steps"]["edit"], report.get("replay"))
 
 
@@ -93,6 +107,10 @@ class Baseline:
         source = SOURCES / f"baseline{subject.module.suffix}"
         script = framework.place(source.name, source.read_bytes())
         return [*INTERPRETERS[registry], script, subject.module, file]
+
+    def search_against(self, subject: Subject, fixed: Subject, seed: int, budget: float) -> Search:
+        """A property test stops at any failure."""
+        return self.search(subject, seed, budget)
 
     def search(self, subject: Subject, seed: int, budget: float, wall_seconds: int = DAY) -> Search:
         with tempfile.TemporaryDirectory() as folder:

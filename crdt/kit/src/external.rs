@@ -39,7 +39,7 @@ use std::time::Duration;
 use crdt::testkit::Cli;
 
 use connection::Target;
-use program::Program;
+use program::{Program, SecondBuild};
 
 const ACTIONS: [&str; 4] = ["fuzz", "exhaust", "replay", "draw"];
 const SHRINK_TIME: Duration = Duration::from_secs(120);
@@ -49,11 +49,14 @@ const SHRINK_TIME: Duration = Duration::from_secs(120);
 /// On Linux, it kills all child processes of the program when it is done. If the other process breaks the protocol, this
 /// one prints the reason and exits with status 2. It does the same for a crash or a hang, once that is shrunk and saved.
 pub fn run(args: &[String]) -> ExitCode {
-    let Arguments { action, options, own_options, live, builds, shrink_time } =
+    let Arguments { action, options, own_options, live, builds, second, shrink_time, exits_with_stdin } =
         parse(args).unwrap_or_else(|error| process::abort(&format!("{error}; see crdt-fuzz --help")));
     let command = shell_words::join(&builds[0].command);
     process::supervise();
-    let tested = Program::select(builds, live.is_some());
+    if exits_with_stdin {
+        process::exit_with_stdin();
+    }
+    let tested = Program::select(builds, second, live.is_some());
     let mode = live.is_some().then_some("live");
     let subject = match live {
         Some(options) => live::subject(&tested.builds()[0], tested.description(), options, shrink_time),
@@ -66,9 +69,11 @@ pub fn run(args: &[String]) -> ExitCode {
         let words = [&program, "external"].into_iter().chain(mode).chain(["replay", &file]);
         format!("{} -- {command}", shell_words::join(words.chain(own_options.iter().map(String::as_str))))
     };
+    let sets_aside = second == Some(SecondBuild::Control) || options.iter().any(|option| option == "--known");
     let args = Vec::from_iter([action, subject.name()].map(str::to_owned).into_iter().chain(options));
     let status = Cli::new(&[subject]).replay_command(&replay).run(&args);
-    if let Some(details) = crash::take_last() {
+    // A run can pass after a crash, if that is known or in the other build.
+    if let Some(details) = crash::take_last().filter(|_| !sets_aside || status != ExitCode::SUCCESS) {
         process::abort(&details);
     }
     process::end_all();
@@ -83,7 +88,9 @@ struct Arguments {
     own_options: Vec<String>,
     live: Option<live::Options>,
     builds: Vec<Target>,
+    second: Option<SecondBuild>,
     shrink_time: Duration,
+    exits_with_stdin: bool,
 }
 
 fn parse(args: &[String]) -> Result<Arguments, String> {
@@ -91,18 +98,25 @@ fn parse(args: &[String]) -> Result<Arguments, String> {
     let split = split
         .ok_or("external needs a command after --, as in: external -- python3 crdt_fuzz.py cart.py Cart")?;
     let mut commands = vec![args[split + 1..].to_vec()];
+    let mut second = None;
     let mut timeout = None;
+    let mut exits_with_stdin = false;
     let mut shrink_time = SHRINK_TIME;
     let (mut action, mut options, mut own_options) = (None, Vec::new(), Vec::new());
     let (mut is_live, mut live, mut live_option) = (false, live::Options::default(), None);
     let mut args = args[..split].iter();
     while let Some(arg) = args.next() {
         match arg.as_str() {
-            "--timeout" | "--with" | "--server" | "--patience" | "--latency" | "--shrink-for" => {
+            "--timeout" | "--with" | "--against" | "--server" | "--patience" | "--latency"
+            | "--shrink-for" => {
                 let value = args.next().ok_or_else(|| format!("{arg} needs a value"))?;
                 match arg.as_str() {
                     "--timeout" => timeout = Some(seconds(arg, value)?),
-                    "--with" => commands.push(second_build(value)?),
+                    "--with" | "--against" => {
+                        commands.push(second_build(arg, value)?);
+                        second =
+                            Some(if arg == "--with" { SecondBuild::Mixed } else { SecondBuild::Control });
+                    }
                     "--server" => live.server = Some(value.clone()),
                     "--patience" => live.patience = seconds(arg, value)?,
                     "--latency" => live.latency = seconds(arg, value)?,
@@ -114,7 +128,8 @@ fn parse(args: &[String]) -> Result<Arguments, String> {
                 }
                 own_options.extend([arg.clone(), value.clone()]);
             }
-            "--json" | "--quiet" | "--allow-unreached" | "--fresh" | "--internals" => {
+            "--exit-with-stdin" => exits_with_stdin = true,
+            "--json" | "--quiet" | "--allow-unreached" | "--fresh" | "--internals" | "--keep-going" => {
                 options.push(arg.clone())
             }
             _ if arg.starts_with("--") => options.extend([arg].into_iter().chain(args.next()).cloned()),
@@ -130,7 +145,10 @@ fn parse(args: &[String]) -> Result<Arguments, String> {
         return Err(format!("{option} is an option of `external live`"));
     }
     if commands.len() > if is_live { 1 } else { 2 } {
-        return Err("--with can be given only once, and not for a live system".to_owned());
+        return Err("--with can be given only once, and not for a live system. The same holds for --against, in its place".to_owned());
+    }
+    if second == Some(SecondBuild::Control) && action == Some("exhaust") {
+        return Err("--against works only with random schedules".to_owned());
     }
     live.check()?;
     if is_live && action == Some("exhaust") {
@@ -142,14 +160,16 @@ fn parse(args: &[String]) -> Result<Arguments, String> {
         own_options,
         live: is_live.then_some(live),
         builds: commands.into_iter().map(|command| Target { command, timeout }).collect(),
+        second,
         shrink_time,
+        exits_with_stdin,
     })
 }
 
-fn second_build(text: &str) -> Result<Vec<String>, String> {
-    let words = shell_words::split(text).map_err(|error| format!("--with is not a command: {error}"))?;
+fn second_build(option: &str, text: &str) -> Result<Vec<String>, String> {
+    let words = shell_words::split(text).map_err(|error| format!("{option} is not a command: {error}"))?;
     if words.is_empty() {
-        return Err("--with needs a command".to_owned());
+        return Err(format!("{option} needs a command"));
     }
     Ok(words)
 }

@@ -1,5 +1,6 @@
 //! The command line of `crdt-fuzz`, which works with any list of types.
 
+mod hunt;
 mod options;
 mod output;
 
@@ -14,6 +15,7 @@ use super::schedule::Choices;
 use super::story::{Counterexample, ReplayError};
 use super::subject::Subject;
 use super::time::now;
+use hunt::Hunt;
 use options::{HELP, Options};
 use output::{clear, print_search, print_summary, progress, quoted, say};
 
@@ -157,11 +159,16 @@ fn fuzz(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
     let all = chosen(cli.subjects, &options.names)?;
     let (mut good, mut found) = (true, Vec::new());
     let wrong = all.iter().filter(|subject| subject.is_wrong()).count();
+    let known = options.known.as_deref().map(hunt::read_known).transpose()?.unwrap_or_default();
     for subject in all {
         check_reader()?;
         let no_steps = "a live system takes the length of its schedules from its option `steps`";
         let resized = options.steps.map(|most| subject.with_steps(most).ok_or(no_steps)).transpose()?;
         let subject = resized.as_ref().unwrap_or(subject);
+        if options.keeps_going || subject.kit().has_control() {
+            good &= Hunt::new(cli, subject, options, &known).run()? != subject.is_wrong();
+            continue;
+        }
         let start = now();
         // A type with a known bug tests the kit's search, which a saved failure would skip.
         let saved = match subject.is_wrong() || options.fresh {
@@ -170,7 +177,7 @@ fn fuzz(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
         };
         let report = match saved {
             Some(failure) => Report { schedules: 1, failure: Some(failure), ..Report::default() },
-            None => run_random(subject, start, options),
+            None => run_random(subject, options.seed, schedule_limit(subject, options), start, options),
         };
         let took = start.elapsed();
         clear(options);
@@ -195,11 +202,14 @@ fn fuzz(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
     Ok(good)
 }
 
-fn run_random(subject: &Subject, start: Instant, options: &Options) -> Report {
+fn schedule_limit(subject: &Subject, options: &Options) -> u64 {
     let default = if subject.kit().is_live() { LIVE_SCHEDULES } else { SCHEDULES };
-    let limit = options.schedules.unwrap_or(if options.time.is_some() { u64::MAX } else { default });
+    options.schedules.unwrap_or(if options.time.is_some() { u64::MAX } else { default })
+}
+
+fn run_random(subject: &Subject, seed: u64, limit: u64, start: Instant, options: &Options) -> Report {
     let mut shown = start;
-    subject.run_on(options.threads, options.seed, limit, &mut |report| {
+    subject.run_on(options.threads, seed, limit, &mut |report| {
         let time = now();
         if time.duration_since(shown) > Duration::from_millis(500) {
             shown = time;
@@ -225,7 +235,8 @@ fn report_failure(
     std::fs::create_dir_all(&options.out).map_err(|error| format!("{}: {error}", options.out.display()))?;
     let files = write_files(cli, subject, failure, options);
     if is_asked_for && !options.json {
-        say!("{files}");
+        let known_as = failure.identity().filter(|_| options.keeps_going);
+        say!("{files}{}", known_as.map_or_else(String::new, |identity| format!("known as: {identity}\n")));
     }
     Ok(())
 }
@@ -273,8 +284,10 @@ fn read(file: &str) -> Result<String, String> {
 
 fn replay(subjects: &[Subject], options: &Options) -> Result<bool, Stop> {
     let [name, file] = &options.names[..] else { return Err("replay needs a type name and a file".into()) };
-    match find(subjects, name)?.replay(&read(file)?) {
+    let (subject, text) = (find(subjects, name)?, read(file)?);
+    match subject.replay(&text) {
         Ok(()) => {
+            files::warn_if_outdated(subject.kit(), &text, Path::new(file));
             say!("{name}: every law holds");
             Ok(true)
         }

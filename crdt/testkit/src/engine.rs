@@ -7,14 +7,17 @@ use crdt_core::testkit::situation::{self, Situations};
 use crate::exhaustive::{self, Coverage, ExhaustiveReport, Scope};
 use crate::faces::Faces;
 use crate::guide::{BATCH, Batch, Guides, Outcome};
-use crate::law::{Broken, Law};
+use crate::identity::Identity;
+use crate::law::Broken;
 use crate::panics::{caught, quietly};
 use crate::plan::{COPIED_STEPS, Plan, SHORT_STEPS};
 use crate::play::{More, Play};
 use crate::report::{Counts, Report};
-use crate::rng::Rng;
-use crate::schedule::{Choices, Kind, Schedule};
+use crate::rng::{Rng, mix};
+use crate::saved_commands;
+use crate::schedule::{Choices, Kind, Schedule, Step};
 use crate::shrink::shrink;
+use crate::steering::{Steering, kind_of};
 use crate::story::{self, Counterexample, ReplayError};
 use crate::time::now;
 use crate::trace::Trace;
@@ -23,14 +26,14 @@ use crate::world::{Checks, Pace, World};
 const SHRINK_TRIES: usize = 20_000;
 const NEEDS_COPIES: &str = "this law was checked on copies that repeat a replica's calls; \
     if the type uses random ids or the system clock, declare it `nondeterministic`";
-const NO_COPIES: &str =
-    "a `nondeterministic` type cannot be copied, which the laws of merge and exhaustive searches need";
 const FEW_COPIES: &str =
     "the laws of merge were checked on a sample of short schedules; `thorough` checks more";
 const NEEDS_NO_READS: &str = "this failure shows only if the replicas are not read after each step";
 
 /// See [`Kit::rehearse`](crate::Kit::rehearse).
 type Rehearse = fn(&dyn Fn());
+/// Gives an edit at a replica other choices just before it runs, or leaves it out.
+type Adjust<'a> = &'a mut dyn FnMut(&mut World<'_>, u8, [u8; 5]) -> Option<[u8; 5]>;
 
 #[derive(Clone)]
 pub(super) struct Engine {
@@ -40,6 +43,9 @@ pub(super) struct Engine {
     pub(super) situations: Situations,
     pub(super) rehearse: Option<Rehearse>,
     pub(super) shrink_time: Option<Duration>,
+    pub(super) steering: Steering,
+    /// See [`Kit::against`](crate::Kit::against).
+    pub(super) control: Option<fn(&mut dyn FnMut())>,
 }
 
 /// A broken law, with the index of the step at which it was noticed.
@@ -54,6 +60,10 @@ struct Played {
     needed_choices: Choices,
     /// Empty unless tracing was requested.
     trace: Trace,
+}
+
+fn unchanged(_: &mut World<'_>, _: u8, bytes: [u8; 5]) -> Option<[u8; 5]> {
+    Some(bytes)
 }
 
 impl Engine {
@@ -76,18 +86,20 @@ impl Engine {
         let from = schedule.steps.len();
         // If calls were sent ahead, only a traced run tells the step that has failed.
         let traced = self.play_with(&schedule, Choices::WithPalette, found_by, Pace::Traced);
+        let found_as = failure.broken.identity();
         let failure = traced.failure.unwrap_or(failure);
         schedule.steps.truncate(failure.step.saturating_add(1));
 
         let mut story = Counterexample::new(schedule.clone(), traced.needed_choices, traced.trace);
         if self.shrink_time != Some(Duration::ZERO) {
-            let shrunk = self.shrunk(schedule, found_by, failure.broken.law);
+            let shrunk = self.shrunk(schedule, found_by, failure.broken.identity());
             // A flaky failure can lead the shrinker to a schedule that passes.
             if shrunk.law().is_some() {
                 story = shrunk;
             }
         }
         story.from = from;
+        story.found_as = Some(found_as);
         if story.trace.broken.is_none() {
             let mut broken = *failure.broken;
             let again = "the law holds: the type is not deterministic";
@@ -97,29 +109,56 @@ impl Engine {
         Box::new(story)
     }
 
-    fn shrunk(&self, mut schedule: Schedule, found_by: Checks, law: Law) -> Counterexample {
+    fn shrunk(&self, mut schedule: Schedule, found_by: Checks, mut identity: Identity) -> Counterexample {
         let deadline = self.shrink_time.and_then(|time| now().checked_add(time));
         let has_time = || deadline.is_none_or(|deadline| now() < deadline);
-        let smallest = |schedule, checks, law| {
-            let is_same = |failure: Failure| failure.broken.law == law;
+        let smallest = |schedule, checks, identity: &Identity| {
+            let is_same = |failure: Failure| failure.broken.identity() == *identity;
             let fails = |candidate: &Schedule| {
-                has_time() && self.play(candidate, checks).failure.is_some_and(is_same)
+                let candidate = self.plan.linked(candidate.clone());
+                has_time() && self.play(&candidate, checks).failure.is_some_and(is_same)
             };
-            shrink(schedule, SHRINK_TRIES, &fails)
+            self.plan.linked(shrink(schedule, SHRINK_TRIES, &fails))
         };
-        schedule = smallest(schedule, found_by, law);
+        schedule = smallest(schedule, found_by, &identity);
         // More checks notice a fault earlier and name its law more exactly. Now the schedule is short enough for them.
         for checks in [Checks::Steps, Checks::Copies] {
             let is_cheap = checks < Checks::Copies || schedule.steps.len() <= COPIED_STEPS;
             let is_worthwhile = checks > found_by && is_cheap && has_time();
             if is_worthwhile && let Some(earlier) = self.play(&schedule, checks).failure {
-                schedule = smallest(schedule, checks, earlier.broken.law);
+                let earlier = earlier.broken.identity();
+                if identity.may_become(&earlier) {
+                    identity = earlier;
+                    schedule = smallest(schedule, checks, &identity);
+                }
             }
         }
         let unfinished = (!has_time()).then(|| "the time for shrinking ran out".to_owned());
-        let mut story = self.draw(schedule, Choices::WithPalette);
+        let mut story = self.draw_preferring(schedule, Choices::WithPalette, Some(&identity));
         story.remark = story.remark.or(unfinished);
         story
+    }
+
+    /// Traces a schedule with each of its checks. Returns the run with the `wanted` failure, or else the first with any.
+    fn draw_preferring(
+        &self,
+        schedule: Schedule,
+        choices: Choices,
+        wanted: Option<&Identity>,
+    ) -> Counterexample {
+        let mut stories = Vec::new();
+        for &checks in self.checks_for(&schedule).iter().rev() {
+            let mut story = self.trace_with(schedule.clone(), choices, checks);
+            if let Some(identity) = story.identity() {
+                story.remark = self.remark(&schedule, choices, checks).map(str::to_owned);
+                if wanted.is_none_or(|wanted| *wanted == identity) {
+                    return story;
+                }
+            }
+            stories.push(story);
+        }
+        let first_failure = stories.iter().position(|story| story.law().is_some());
+        stories.swap_remove(first_failure.unwrap_or(0))
     }
 
     /// Says what is special about a failure of running replicas that only these checks find.
@@ -150,11 +189,63 @@ impl Engine {
     }
 
     fn play_with(&self, schedule: &Schedule, choices: Choices, checks: Checks, pace: Pace) -> Played {
+        self.play_adjusted(schedule, choices, checks, pace, &mut unchanged).0
+    }
+
+    /// Runs a random schedule without the commands of these kinds. Returns what is left of it too.
+    fn play_without(&self, schedule: &Schedule, checks: Checks, kinds: &[&str]) -> (Played, Schedule) {
+        self.play_adjusted(schedule, Choices::WithPalette, checks, Pace::Bulk, &mut |world, at, bytes| {
+            // Looking at a command of another process takes a round trip.
+            let command = if kinds.is_empty() { None } else { world.preview(at, &bytes) };
+            let is_left_out = command.is_some_and(|command| kinds.contains(&kind_of(&command)));
+            (!is_left_out).then_some(bytes)
+        })
+    }
+
+    /// Also returns the schedule that gives the same run without adjustments. If it fails, the other build runs it too.
+    fn play_adjusted(
+        &self,
+        schedule: &Schedule,
+        choices: Choices,
+        checks: Checks,
+        pace: Pace,
+        adjust: Adjust<'_>,
+    ) -> (Played, Schedule) {
+        let (mut played, adjusted) = self.play_once(schedule, choices, checks, pace, adjust);
+        if let (Some(failure), Some(control)) = (&mut played.failure, self.control) {
+            // The rest of the schedule may end in another fault of that build, which says nothing about this failure.
+            let mut start = adjusted.clone();
+            start.steps.truncate(failure.step.saturating_add(1));
+            control(&mut || {
+                let (other, _) = self.play_once(&start, choices, checks, Pace::Bulk, &mut unchanged);
+                failure.broken.is_shared = other.failure.is_some();
+            });
+            played.trace.broken = Some(Broken::clone(&failure.broken));
+        }
+        (played, adjusted)
+    }
+
+    fn play_once(
+        &self,
+        schedule: &Schedule,
+        choices: Choices,
+        checks: Checks,
+        pace: Pace,
+        adjust: Adjust<'_>,
+    ) -> (Played, Schedule) {
+        let mut adjusted = schedule.clone();
         let mut world = World::new(&self.faces, schedule, choices, checks, pace);
         let mut step = 0;
         let result = caught(|| {
             world.start();
-            for next in &schedule.steps {
+            while let Some(next) = adjusted.steps.get_mut(step) {
+                if let Step::Edit { at, bytes } = next {
+                    let Some(chosen) = adjust(&mut world, *at, *bytes) else {
+                        adjusted.steps.remove(step);
+                        continue;
+                    };
+                    *bytes = chosen;
+                }
                 world.step(next)?;
                 step += 1;
                 situation::begin_step(step);
@@ -175,7 +266,8 @@ impl Engine {
         });
         let broken = result.and(dropped).err();
         let trace = Trace { ends, broken: broken.as_deref().cloned(), ..trace };
-        Played { failure: broken.map(|broken| Failure { step, broken }), counts, needed_choices, trace }
+        let failure = broken.map(|broken| Failure { step, broken });
+        (Played { failure, counts, needed_choices, trace }, adjusted)
     }
 }
 
@@ -194,8 +286,8 @@ impl Play for Engine {
 
     fn empty_report(&self) -> Report {
         let mut report = Report::new(self.situations.clone(), self.faces.has_specification());
-        if !self.faces.is_deterministic {
-            report.caveats.push(NO_COPIES);
+        if let Some(reason) = self.faces.why_no_copies() {
+            report.caveats.push(reason);
         } else if self.plan.is_running && !self.plan.is_thorough {
             report.caveats.push(FEW_COPIES);
         }
@@ -205,6 +297,7 @@ impl Play for Engine {
     fn run_batch(&self, batch: &Batch, report: &mut Report, more: More<'_>) -> Option<Vec<Outcome>> {
         let cases = batch.cases(&self.plan);
         let mut outcomes = Vec::new();
+        let mut rng = Rng::new(mix(batch.seed) ^ mix(batch.number));
         for (index, case) in cases.iter().enumerate() {
             if !more(report) {
                 return None;
@@ -216,12 +309,15 @@ impl Play for Engine {
                     }
                 });
             }
-            let schedule = case.schedule.clone();
-            let play = || self.play_with(&schedule, Choices::WithPalette, case.checks, Pace::Bulk);
-            let (played, reached) = report.situations.observe_steps(play);
+            let left_out = self.steering.choose(&mut rng);
+            let play = || self.play_without(&case.schedule, case.checks, &left_out);
+            let ((played, schedule), reached) = report.situations.observe_steps(play);
             report.schedules += 1;
             report.counts.add(&played.counts);
             if let Some(failure) = played.failure {
+                if self.steering.ignores(&failure.broken.identity()) {
+                    continue;
+                }
                 report.failure = Some(self.counterexample(schedule, case.checks, failure));
                 return None;
             }
@@ -242,22 +338,44 @@ impl Play for Engine {
 
     fn replay(&self, text: &str) -> Result<(), ReplayError> {
         let (schedule, choices) = story::parse(text)?;
+        let commands = saved_commands::read(text);
+        let schedule = self.with_commands(schedule.clone(), choices, &commands).unwrap_or(schedule);
         let story = self.draw(schedule, choices);
         story.law().map_or(Ok(()), |_| Err(ReplayError::Failed(Box::new(story))))
     }
 
     /// A replay does not say which checks have found its failure, so this tries them all.
     fn draw(&self, schedule: Schedule, choices: Choices) -> Counterexample {
-        let mut stories = Vec::new();
-        for &checks in self.checks_for(&schedule).iter().rev() {
-            let mut story = self.trace_with(schedule.clone(), choices, checks);
-            if story.law().is_some() {
-                story.remark = self.remark(&schedule, choices, checks).map(str::to_owned);
-                return story;
-            }
-            stories.push(story);
+        self.draw_preferring(schedule, choices, None)
+    }
+
+    fn with_commands(
+        &self,
+        schedule: Schedule,
+        choices: Choices,
+        commands: &[String],
+    ) -> Result<Schedule, String> {
+        // With random ids in its commands, a type never makes the same one twice.
+        if commands.is_empty() || !self.faces.is_deterministic {
+            return Ok(schedule);
         }
-        stories.swap_remove(0)
+        let mut commands = commands.iter();
+        let mut missing = None;
+        let (_, adjusted) =
+            self.play_once(&schedule, choices, Checks::End, Pace::Exact, &mut |world, at, saved| {
+                // An edit that is skipped has no saved command.
+                let is_wanted = missing.is_none() && world.preview(at, &saved).is_some();
+                let Some(command) = is_wanted.then(|| commands.next()).flatten() else { return Some(saved) };
+                let gives_it = |bytes: &[u8; 5]| {
+                    world.preview(at, bytes).is_some_and(|it| saved_commands::one_line(&it) == *command)
+                };
+                let found = saved_commands::candidates(saved).find(gives_it);
+                if found.is_none() {
+                    missing = Some(command.clone());
+                }
+                found.or(Some(saved))
+            });
+        missing.map_or(Ok(adjusted), Err)
     }
 
     fn allows(&self, schedule: &Schedule) -> bool {
@@ -268,7 +386,7 @@ impl Play for Engine {
     }
 
     fn exhaust(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> (ExhaustiveReport, Coverage) {
-        if !self.faces.is_deterministic {
+        if self.faces.why_no_copies().is_some() {
             return Default::default();
         }
         exhaustive::search(&self.faces, scope, more, &|schedules, broken| {
@@ -306,6 +424,8 @@ impl Play for Engine {
             (plan.has_rollbacks, "rollback"),
             (plan.has_clones, "copies"),
             (plan.has_true_clocks, "true_clocks"),
+            (plan.is_star, "star"),
+            (faces.repairs, "repairs"),
         ];
         let mut calls = String::new();
         for (is_on, method) in switches {
@@ -326,6 +446,14 @@ impl Play for Engine {
         let paths = self.type_name.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
         let name: String = paths.filter_map(|path| path.rsplit("::").next()).collect();
         format!("crdt::testkit::Kit::<{name}>::new(){calls}")
+    }
+
+    fn has_control(&self) -> bool {
+        self.control.is_some()
+    }
+
+    fn steered(&self, steering: &Steering) -> Option<Box<dyn Play>> {
+        Some(Box::new(Engine { steering: steering.clone(), ..self.clone() }))
     }
 
     fn with_steps(&self, most: usize) -> Option<Box<dyn Play>> {

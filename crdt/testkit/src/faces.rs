@@ -59,6 +59,10 @@ pub(super) struct Faces {
     pub(super) buffers: bool,
     /// Whether a copy that repeats the calls of a replica is equal to it.
     pub(super) is_deterministic: bool,
+    /// Whether replica 0 is a server, and the others can take nothing from each other.
+    pub(super) has_server: bool,
+    /// Whether a replica may edit when it receives something.
+    pub(super) repairs: bool,
     pub(super) flush: Option<fn()>,
     pub(super) observer: Option<Observer>,
 }
@@ -78,6 +82,25 @@ impl Faces {
     /// Whether operations can arrive before their dependencies.
     pub(super) fn has_early_ops(&self) -> bool {
         self.op.is_some_and(|op| !op.causal)
+    }
+
+    /// Why the laws that merge copies of any two replicas cannot be checked, if they cannot.
+    pub(super) fn why_no_copies(&self) -> Option<&'static str> {
+        if !self.is_deterministic {
+            Some(
+                "a `nondeterministic` type cannot be copied, which the laws of merge and exhaustive searches need",
+            )
+        } else if self.has_server {
+            Some(
+                "clients of a server cannot merge with each other, which the laws of merge and exhaustive searches need",
+            )
+        } else if self.repairs {
+            Some(
+                "a type that `repairs` is compared only at the end, without the laws of merge or an exhaustive search",
+            )
+        } else {
+            None
+        }
     }
 
     /// Whether a state can be kept for later, in a message or a backup.
@@ -146,6 +169,8 @@ impl Faces {
             allows_interleaving: false,
             buffers: false,
             is_deterministic: true,
+            has_server: false,
+            repairs: false,
             flush: None,
             observer: None,
         }

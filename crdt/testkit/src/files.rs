@@ -6,29 +6,18 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::play::Play;
+use super::saved_commands;
 use super::story::{self, Counterexample, ReplayError};
-use super::trace::Mark;
-
-const EDIT: &str = "# edit ";
 
 /// Returns the start of the names of a test's files.
 fn prefix(name: &str) -> String {
     String::from_iter(name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' })) + "-"
 }
 
-/// One comment for each edit. A replay holds only choices, which mean other edits once the type's `command` changes.
-fn edits(story: &Counterexample) -> String {
-    let labels = story.trace.marks.iter().filter_map(|(mark, _)| match mark {
-        Mark::Edit { label, .. } => Some(label.replace(['\n', '\r'], " ")),
-        _ => None,
-    });
-    labels.map(|label| format!("{EDIT}{}\n", label.trim())).collect()
-}
-
 /// Writes the replay file under the first name that no other failure has, and returns its path.
 fn write_replay(failure: &Counterexample, name: &str, dir: &Path) -> io::Result<PathBuf> {
     let law = failure.outcome();
-    let text = format!("# {name}: {law}\n{}{}\n", edits(failure), failure.replay());
+    let text = format!("# {name}: {law}\n{}{}\n", saved_commands::write(failure), failure.replay());
     std::fs::create_dir_all(dir)?;
     let mut path = dir.join(format!("{}{law}.replay", prefix(name)));
     for next in 2.. {
@@ -99,6 +88,15 @@ pub(super) fn write(
 /// # Errors
 /// Fails if one of them cannot be read.
 pub(super) fn retry(kit: &dyn Play, name: &str, dir: &Path) -> Result<Option<Box<Counterexample>>, String> {
+    retry_all(kit, name, dir).next().transpose()
+}
+
+/// Like [`retry`], for all that still fail.
+pub(super) fn retry_all(
+    kit: &dyn Play,
+    name: &str,
+    dir: &Path,
+) -> impl Iterator<Item = Result<Box<Counterexample>, String>> {
     let is_saved_failure = |path: &PathBuf| {
         let law = path
             .file_name()
@@ -108,28 +106,34 @@ pub(super) fn retry(kit: &dyn Play, name: &str, dir: &Path) -> Result<Option<Box
     let all = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut paths = Vec::from_iter(all.filter(is_saved_failure));
     paths.sort();
-    for path in paths {
-        let unreadable = |error: &dyn std::fmt::Display| {
-            format!("the saved failure {} cannot be read, so mend or delete it: {error}", path.display())
-        };
-        let text = std::fs::read_to_string(&path).map_err(|error| unreadable(&error))?;
-        let (schedule, choices) = story::parse(&text).map_err(|error| unreadable(&error))?;
-        // The test may no longer ask for the faults or the size with which it has failed.
-        if !kit.allows(&schedule) {
-            continue;
-        }
-        if let Err(ReplayError::Failed(mut failure)) = kit.replay(&text) {
-            failure.remark = Some(format!("an earlier run has saved this failure in {}", path.display()));
-            return Ok(Some(failure));
-        }
-        let saved = text.lines().filter(|line| line.starts_with(EDIT)).map(|line| format!("{line}\n"));
-        // The edits of a live system depend on timing.
-        if !kit.is_live() && !edits(&kit.draw(schedule, choices)).starts_with(&String::from_iter(saved)) {
-            eprintln!(
-                "warning: the saved failure {} now makes other edits, so it may no longer test its bug",
-                path.display()
-            );
-        }
+    paths.into_iter().filter_map(move |path| retry_file(kit, &path).transpose())
+}
+
+fn retry_file(kit: &dyn Play, path: &Path) -> Result<Option<Box<Counterexample>>, String> {
+    let unreadable = |error: &dyn std::fmt::Display| {
+        format!("the saved failure {} cannot be read, so mend or delete it: {error}", path.display())
+    };
+    let text = std::fs::read_to_string(path).map_err(|error| unreadable(&error))?;
+    let (schedule, _) = story::parse(&text).map_err(|error| unreadable(&error))?;
+    // The test may no longer ask for the faults or the size with which it has failed.
+    if !kit.allows(&schedule) {
+        return Ok(None);
     }
+    if let Err(ReplayError::Failed(mut failure)) = kit.replay(&text) {
+        failure.remark = Some(format!("an earlier run has saved this failure in {}", path.display()));
+        return Ok(Some(failure));
+    }
+    warn_if_outdated(kit, &text, path);
     Ok(None)
+}
+
+/// Says so if a replay that has passed cannot make its saved commands any more.
+pub(super) fn warn_if_outdated(kit: &dyn Play, text: &str, path: &Path) {
+    let Ok((schedule, choices)) = story::parse(text) else { return };
+    if let Err(command) = kit.with_commands(schedule, choices, &saved_commands::read(text)) {
+        eprintln!(
+            "warning: the saved failure {} now makes other edits, so it may no longer test its bug: no choices give {command}",
+            path.display()
+        );
+    }
 }

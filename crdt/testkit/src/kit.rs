@@ -16,6 +16,7 @@ use crate::play::Play;
 use crate::report::Report;
 use crate::schedule::{Choices, Schedule};
 use crate::semantics::{Action, Semantics, Shown};
+use crate::steering::Steering;
 use crate::story::{Counterexample, ReplayError};
 
 /// The test runner for one type, configured with the interfaces and faults to test.
@@ -89,6 +90,8 @@ impl<T: Model + 'static> Kit<T> {
             situations: Situations::new(T::SITUATIONS.iter().copied()),
             rehearse: None,
             shrink_time: None,
+            steering: Steering::default(),
+            control: None,
         };
         Kit { engine, model: PhantomData }
     }
@@ -246,6 +249,30 @@ impl<T: Model + 'static> Kit<T> {
     #[doc(alias = "no_clock_skew")]
     pub fn true_clocks(mut self) -> Self {
         self.engine.plan.has_true_clocks = true;
+        self
+    }
+
+    /// Makes replica 0 a server, and the others its clients, which never exchange with each other. Only the laws that need no
+    /// copies are checked then, and there is no exhaustive search.
+    pub fn star(mut self) -> Self {
+        self.engine.plan.is_star = true;
+        self.engine.faces.has_server = true;
+        self
+    }
+
+    /// Declares that a replica may edit when it receives something, for example to file a card whose column is gone.
+    ///
+    /// Replicas with the same edits may then differ for a while. The kit compares them at the end of a schedule, once exchanges
+    /// change no view, and reports repairs that never end. It checks invariants as usual, but no law that needs copies.
+    pub fn repairs(mut self) -> Self {
+        self.engine.faces.repairs = true;
+        self
+    }
+
+    /// Compares the type with another build of it. `control` runs its argument with that build in the place of the usual one.
+    #[doc(hidden)]
+    pub fn against(mut self, control: fn(&mut dyn FnMut())) -> Self {
+        self.engine.control = Some(control);
         self
     }
 

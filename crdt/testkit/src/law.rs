@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::identity::{Identity, Raised};
+
 /// A property that a CRDT must satisfy. Below, `⊔` is [`Model::merge`](super::Model::merge), and states are
 /// compared by their [views](super::Model::view).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -112,12 +114,32 @@ pub(super) struct Broken {
     pub(super) at: Vec<u8>,
     /// The label and value of each side of the comparison.
     pub(super) sides: Vec<(String, String)>,
+    /// Where the error comes from, if the type has raised one.
+    pub(super) origin: Option<String>,
+    /// Whether the build that the type is compared with fails on the same schedule.
+    pub(super) is_shared: bool,
 }
 
 impl Broken {
     pub(super) fn new(law: Law, at: &[u8], sides: &[(impl AsRef<str>, String)]) -> Box<Self> {
         let sides = sides.iter().map(|(label, value)| (label.as_ref().to_owned(), value.clone())).collect();
-        Box::new(Broken { law, at: at.to_vec(), sides })
+        Box::new(Broken { law, at: at.to_vec(), sides, origin: None, is_shared: false })
+    }
+
+    /// A violation that the type has reported with this text, which may be that of a [`Raised`].
+    pub(super) fn raised(law: Law, at: &[u8], label: &str, text: &str) -> Box<Self> {
+        let Raised { message, origin, stack } = Raised::parse(text);
+        let mut broken = Broken::new(law, at, &[(label, message.to_owned())]);
+        broken.origin = origin.map(str::to_owned);
+        for (index, frame) in stack.into_iter().enumerate() {
+            let label = if index == 0 { "stack" } else { "" };
+            broken.sides.push((label.to_owned(), frame.to_owned()));
+        }
+        broken
+    }
+
+    pub(super) fn identity(&self) -> Identity {
+        Identity::new(self.law, self.origin.as_deref()).shared_if(self.is_shared)
     }
 }
 

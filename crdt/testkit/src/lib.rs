@@ -59,6 +59,7 @@ mod files;
 mod frames;
 mod fugue;
 mod guide;
+mod identity;
 #[cfg(feature = "json")]
 pub mod intent;
 mod isolate;
@@ -81,6 +82,7 @@ pub mod internal;
 mod replayed;
 mod report;
 mod rng;
+mod saved_commands;
 mod schedule;
 pub mod semantics;
 mod shrink;
@@ -93,6 +95,7 @@ pub mod sim {
     pub use crate::topology::{BadTopology, Topology};
 }
 mod specified;
+mod steering;
 mod story;
 mod subject;
 pub mod tasks;

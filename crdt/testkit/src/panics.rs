@@ -13,11 +13,34 @@ thread_local! {
 
 /// Runs `play`, and turns a panic into a failure of [`Law::NoPanic`].
 pub(super) fn caught<R>(play: impl FnOnce() -> Checked<R>) -> Checked<R> {
-    quietly(play).unwrap_or_else(|message| Err(Broken::new(Law::NoPanic, &[], &[("panic message", message)])))
+    catch(play).unwrap_or_else(|panic| {
+        let mut broken = Broken::raised(Law::NoPanic, &[], "panic message", &panic.text());
+        // The panics by which another process's errors arrive have no place.
+        broken.origin = broken.origin.take().or(panic.place);
+        Err(broken)
+    })
+}
+
+struct Panic {
+    message: String,
+    place: Option<String>,
+}
+
+impl Panic {
+    fn text(&self) -> String {
+        match &self.place {
+            Some(place) => format!("{} (at {place})", self.message),
+            None => self.message.clone(),
+        }
+    }
 }
 
 /// Runs `play`. If it panics, returns the message and location instead of printing them.
 pub(super) fn quietly<R>(play: impl FnOnce() -> R) -> Result<R, String> {
+    catch(play).map_err(|panic| panic.text())
+}
+
+fn catch<R>(play: impl FnOnce() -> R) -> Result<R, Panic> {
     static HOOK: std::sync::Once = std::sync::Once::new();
     HOOK.call_once(|| {
         let usual = std::panic::take_hook();
@@ -38,6 +61,6 @@ pub(super) fn quietly<R>(play: impl FnOnce() -> R) -> Result<R, String> {
             .map(|message| *message)
             .or_else(|message| message.downcast::<&'static str>().map(|message| (*message).to_owned()));
         let message = message.unwrap_or_else(|_| "(the panic payload is not a string)".to_owned());
-        PLACE.take().map_or_else(|| message.clone(), |place| format!("{message} (at {place})"))
+        Panic { message, place: PLACE.take() }
     })
 }

@@ -1,7 +1,8 @@
 //! [`Plan`]: which schedules a kit runs, and how closely it checks each.
 
 use crate::rng::Rng;
-use crate::schedule::{Kind, Schedule};
+use crate::schedule::{Kind, Schedule, Step};
+use crate::topology::Topology;
 use crate::world::Checks;
 
 /// The default for the most steps. It is also the most at which running replicas are copied.
@@ -21,6 +22,8 @@ pub(super) struct Plan {
     pub(super) has_rollbacks: bool,
     pub(super) has_clones: bool,
     pub(super) has_true_clocks: bool,
+    /// Whether the other replicas exchange only with the first.
+    pub(super) is_star: bool,
     /// The user's limits. Without them, schedules from bytes are run unchanged.
     pub(super) replicas: Option<(u8, u8)>,
     pub(super) steps: Option<usize>,
@@ -81,7 +84,26 @@ impl Plan {
     }
 
     pub(super) fn generate(&self, recipe: &Recipe, rng: &mut Rng) -> Schedule {
-        (recipe.generator)(rng, self.replicas.unwrap_or((2, 4)), recipe.max_steps, &self.kinds())
+        self.linked((recipe.generator)(rng, self.replicas.unwrap_or((2, 4)), recipe.max_steps, &self.kinds()))
+    }
+
+    /// Restricts a schedule to the links that this plan allows.
+    pub(super) fn linked(&self, mut schedule: Schedule) -> Schedule {
+        if !self.is_star {
+            return schedule;
+        }
+        schedule.topology = Topology::Star;
+        for (index, step) in schedule.steps.iter_mut().enumerate() {
+            if let Step::Sync { from, to, .. } | Step::Send { from, to, .. } = step
+                && *from != 0
+                && *to != 0
+            {
+                // The server takes the place of either client in turn, so that there are as many uploads as downloads.
+                let replaced = if index % 2 == 0 { to } else { from };
+                *replaced = 0;
+            }
+        }
+        schedule
     }
 
     /// Restricts a schedule to the kinds of step, the replicas and the length that this plan allows.
@@ -96,6 +118,6 @@ impl Plan {
             // Decoding the bytes again maps the steps onto the new number of replicas.
             *replicas = low - 2 + *replicas % (high - low + 1);
         }
-        Schedule::from_bytes(&bytes)
+        self.linked(Schedule::from_bytes(&bytes))
     }
 }

@@ -4,6 +4,7 @@ use crate::exhaustive::{Coverage, ExhaustiveReport, Scope};
 use crate::guide::{Batch, Outcome};
 use crate::report::Report;
 use crate::schedule::{Choices, Schedule};
+use crate::steering::Steering;
 use crate::story::{Counterexample, ReplayError};
 
 /// Decides whether a run goes on.
@@ -28,6 +29,27 @@ pub(super) trait Play: Sync {
     /// The same kit with another limit on the length of schedules. A live system has none.
     fn with_steps(&self, _most: usize) -> Option<Box<dyn Play>> {
         None
+    }
+
+    /// The same kit, but it avoids and ignores some failures. A live system cannot.
+    fn steered(&self, _steering: &Steering) -> Option<Box<dyn Play>> {
+        None
+    }
+
+    /// Changes the choices of a saved schedule, so that its edits have these commands again. Fails with the first command
+    /// that no choices give.
+    fn with_commands(
+        &self,
+        schedule: Schedule,
+        _choices: Choices,
+        _commands: &[String],
+    ) -> Result<Schedule, String> {
+        Ok(schedule)
+    }
+
+    /// Whether another build repeats each schedule that fails.
+    fn has_control(&self) -> bool {
+        false
     }
 
     /// Whether its schedules must run one at a time, and not in batches.

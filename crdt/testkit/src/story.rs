@@ -6,10 +6,12 @@ use std::fmt;
 
 use crdt_core::messages;
 
-use super::law::Law;
+use super::identity::Identity;
+use super::law::{Broken, Law};
 use super::picture;
+use super::saved_commands::one_line;
 use super::schedule::{Choices, Schedule};
-use super::trace::Trace;
+use super::trace::{Mark, Trace};
 
 /// The trace of one run, usually a shrunk counterexample to a law. `Display` draws it as text.
 #[derive(Clone, Debug)]
@@ -20,6 +22,8 @@ pub struct Counterexample {
     pub(super) trace: Trace,
     /// A line about where the run comes from or how well it repeats.
     pub(super) remark: Option<String>,
+    /// What the failure was before shrinking.
+    pub(super) found_as: Option<Identity>,
     choices: Choices,
     shows_internals: bool,
 }
@@ -70,6 +74,7 @@ impl Counterexample {
             schedule,
             trace,
             remark: None,
+            found_as: None,
             choices,
             shows_internals: false,
         }
@@ -84,6 +89,22 @@ impl Counterexample {
     /// Returns the law that failed, or `None` if every law held.
     pub fn law(&self) -> Option<Law> {
         self.trace.broken.as_ref().map(|broken| broken.law)
+    }
+
+    pub(super) fn identity(&self) -> Option<Identity> {
+        self.trace.broken.as_ref().map(Broken::identity)
+    }
+
+    /// The command of each edit.
+    pub(super) fn commands(&self) -> Vec<String> {
+        let mut commands = Vec::new();
+        for (mark, _) in &self.trace.marks {
+            if let Mark::Edit { label, .. } = mark {
+                // A label starts with the number of its edit.
+                commands.push(one_line(label.split_once(": ").map_or(label, |(_, command)| command)));
+            }
+        }
+        commands
     }
 
     /// Returns the name of the law that failed, or `holds`.

@@ -8,6 +8,7 @@ use super::model::Model;
 use super::play::Play;
 use super::report::Report;
 use super::schedule::{Choices, Schedule};
+use super::steering::Steering;
 use super::story::{Counterexample, ReplayError};
 
 /// A named [`Kit`] for [`cli`](super::cli()) to list and run.
@@ -66,6 +67,11 @@ impl Subject {
     /// See [`Play::with_steps`].
     pub(super) fn with_steps(&self, most: usize) -> Option<Subject> {
         Some(Subject { kit: self.kit.with_steps(most)?, ..*self })
+    }
+
+    /// See [`Play::steered`].
+    pub(super) fn steered(&self, steering: &Steering) -> Option<Subject> {
+        Some(Subject { kit: self.kit.steered(steering)?, ..*self })
     }
 
     pub(super) fn kit(&self) -> &dyn Play {

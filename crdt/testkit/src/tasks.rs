@@ -7,6 +7,7 @@
 //! | check it against a specification or an invariant | [`semantics`], [`Spec`], [`Model::invariant`] |
 //! | make sure that the schedules reach the hard cases | [`Model::SITUATIONS`], [`reach`] |
 //! | test a type that cannot be cloned, and its restarts | [`Replayed`], [`Kit::running`], [`Reload`] |
+//! | test clients of a server, or a type that edits when it receives something | [`Kit::star`], [`Kit::repairs`] |
 //! | test combined messages | [`CombineDeltas`], [`CombineOps`] |
 //! | test a release against the last | [`TwoBuilds`] |
 //! | test a purely operation-based type | [`ByOps`] |

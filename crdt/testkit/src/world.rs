@@ -7,6 +7,7 @@ mod bundle;
 mod edits;
 mod exchange;
 mod laws;
+mod repairs;
 mod restart;
 
 use std::ops::Range;
@@ -98,6 +99,8 @@ pub(super) struct World<'a> {
     sides: u8,
     next_me: u8,
     steps: usize,
+    /// Whether a replica may have made repairs that others with the same edits lack.
+    awaits_repairs: bool,
     /// Whether edits are made as operations, if the type has those.
     prepares: bool,
     choices: Choices,
@@ -116,7 +119,7 @@ impl<'a> World<'a> {
         checks: Checks,
         pace: Pace,
     ) -> Self {
-        let checks = if faces.is_deterministic { checks } else { checks.min(Checks::Steps) };
+        let checks = if faces.why_no_copies().is_none() { checks } else { checks.min(Checks::Steps) };
         let postpones = faces.flush.is_some() && pace == Pace::Bulk;
         World {
             faces,
@@ -132,6 +135,7 @@ impl<'a> World<'a> {
             sides: 0,
             next_me: schedule.replicas,
             steps: 0,
+            awaits_repairs: faces.repairs,
             prepares: checks == Checks::Copies || schedule.sends_ops(),
             choices,
             palette: Palette::of(schedule.graph_seed),
@@ -223,6 +227,9 @@ impl<'a> World<'a> {
                 self.flight.remove(0);
             }
         }
+        if self.awaits_repairs {
+            self.settle_repairs(form)?;
+        }
         if self.checks == Checks::End {
             self.checks = Checks::Steps;
             for at in self.replicas() {
@@ -299,6 +306,11 @@ impl<'a> World<'a> {
             *shown = Some(Snapshot { at, view: format!("{view:?}"), internals: node.state.internals() });
         }
         node.view = Some(view.clone());
+    }
+
+    /// The command that an edit with these choices would make now, as pictures show it; `None` if it would be skipped.
+    pub(super) fn preview(&mut self, at: u8, bytes: &[u8; 5]) -> Option<String> {
+        self.is_here(at).then(|| format!("{:?}", self.command(at, bytes)))
     }
 
     fn command(&mut self, at: u8, bytes: &[u8; 5]) -> Command {
@@ -400,10 +412,11 @@ impl<'a> World<'a> {
         self.show(at, &view);
         self.laws.count(Law::Invariant);
         if let Err(what) = self.node(at).state.invariant() {
-            let sides = [("invariant", what), ("state", format!("{view:?}"))];
-            return Err(Broken::new(Law::Invariant, &[at], &sides));
+            let mut broken = Broken::raised(Law::Invariant, &[at], "invariant", &what);
+            broken.sides.push(("state".to_owned(), format!("{view:?}")));
+            return Err(broken);
         }
-        if self.is_buffering(at) {
+        if self.is_buffering(at) || self.awaits_repairs {
             return Ok(());
         }
         let known = self.node(at).known;

@@ -106,3 +106,36 @@ export class LoroOutline extends loroApp(Loro) {
     this.doc.getTree('outline').createNode().data.set('title', this.newId())
   }
 }
+
+/** It files a card under "inbox" once its column is gone. */
+export class RepairingBoard extends yjsApp(Y) {
+  static options = { repairs: true }
+  static initial = { columns: { todo: true }, cards: { a: 'todo', b: 'todo' } }
+  static actions = { move: [CARDS, (/** @type {any} */ board) => Object.keys(board.columns)], toggle: [COLUMNS] }
+
+  /** @param {string} card @param {string} to */
+  move(card, to) {
+    this.doc.getMap('cards').set(card, to)
+  }
+
+  /** @param {string} column */
+  toggle(column) {
+    const columns = this.doc.getMap('columns')
+    if (columns.has(column)) columns.delete(column)
+    else columns.set(column, true)
+    this.onReceive()
+  }
+
+  onReceive() {
+    for (const card of this.strayCards()) this.move(card, 'inbox')
+  }
+
+  strayCards() {
+    const { columns, cards } = this.view()
+    return CARDS.filter((card) => cards[card] !== 'inbox' && !columns[cards[card]])
+  }
+
+  invariant() {
+    this.expect(this.strayCards().length === 0, 'each card has a column')
+  }
+}

@@ -34,6 +34,8 @@ for (const [library, { Base, push }] of Object.entries(LIBRARIES)) {
   }
 
   class RepairedLog extends Log {
+    static options = { repairs: true }
+
     onReceive() {
       push(this.doc, 'notes', this.view().items.length)
     }
@@ -178,6 +180,7 @@ describe('a mistake gets a clear error', () => {
     [/initial must be a plain object/, () => appWith({ initial: [] })],
     [/initial.count is a root/, () => appWith({ initial: { count: 0 } })],
     [/invariant gets no arguments/, () => appWith({}, { invariant: (view) => view })],
+    [/repairs: true/, () => appWith({}, { onReceive() {} })],
     [/call it onReceive/, () => appWith({}, { onRecieve() {} })],
     [/expect needs the result of a condition/, () => appWith({}, { add() { this.expect('a rule', false) } })],
     [/only docApp takes a shape/, () => appWith({ shape: {} })],

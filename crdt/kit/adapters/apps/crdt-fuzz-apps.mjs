@@ -371,6 +371,9 @@ function checkClass(Class) {
   if (typeof undo !== 'boolean') throw new AppMistake(`${name}.undo must be true or false`)
   if ('initial' in prototype) throw new AppMistake(`${name}.initial must be static`)
   if ('onReceive' in Class) throw new AppMistake(`${name}.onReceive must not be static`)
+  if ('onReceive' in prototype && Class.options?.repairs === undefined) {
+    throw new AppMistake(`${name} has onReceive, so it needs static options = { repairs: true }`)
+  }
   if (prototype.invariant?.length > 0) throw new AppMistake(`${name}.invariant gets no arguments; read this.view() or this.doc`)
   const misspelled = Object.getOwnPropertyNames(prototype).find((method) => /^on_?rec(ei|ie)ved?$/i.test(method) && method !== 'onReceive')
   if (misspelled) throw new AppMistake(`${name}.${misspelled} would be ignored; call it onReceive`)

@@ -60,6 +60,7 @@ for (const [file, name] of [
   [BOARDS, 'AutomergeBoard'],
   [BOARDS, 'LoroBoard'],
   [BOARDS, 'DocBoard'],
+  [BOARDS, 'RepairingBoard'],
 ]) {
   test(`${file === BOARDS ? name : file} passes`, () => {
     const { status, report } = fuzz(file, name)

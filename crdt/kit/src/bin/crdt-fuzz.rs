@@ -12,7 +12,9 @@ const MORE_HELP: &str = "\
                                              fuzz (the default), exhaust, replay FILE or draw [FILE].
                                              --timeout 30s sets the time for a reply [default: 10s].
                                              --with 'COMMAND' runs every other replica in an older build.
+                                             --against 'COMMAND' reports only failures that another build lacks.
                                              --shrink-for 1m limits shrinking, and 0 turns it off [default: 2m].
+                                             --exit-with-stdin ends the run when standard input closes.
                                              A crash or a hang is shrunk too, and the exit status is 2
        crdt-fuzz external live [ACTION] [OPTIONS] -- COMMAND...
                                              Test running replicas, such as clients and their server.
@@ -21,6 +23,7 @@ const MORE_HELP: &str = "\
                                              --latency 50ms delays the messages from and to the server.
                                              The default is 30 schedules
        crdt-fuzz adapter python|javascript   Print the file that connects a class to `external`
+       crdt-fuzz adapter apps                Print the base classes for apps on Yjs, Automerge, Loro and Doc
 ";
 
 fn main() -> ExitCode {
@@ -40,7 +43,10 @@ fn print_adapter(language: &str) -> ExitCode {
     match language.to_lowercase().as_str() {
         "python" | "py" => print(include_str!("../../adapters/python/crdt_fuzz.py")),
         "javascript" | "js" | "node" => print(include_str!("../../adapters/javascript/crdt-fuzz.mjs")),
-        _ => fail("adapter needs a language: python or javascript"),
+        "apps" => print(include_str!("../../adapters/apps/crdt-fuzz-apps.mjs")),
+        _ => fail(
+            "adapter needs a language: python or javascript. `adapter apps` prints the base classes for apps",
+        ),
     }
 }
 

@@ -1,8 +1,10 @@
 //! [`Connection`]: requests to a process and its replies, one line of JSON each.
 
+use std::fmt;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
+use crdt::testkit::internal::Raised;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
@@ -19,6 +21,9 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_LINE_BYTES: usize = 64 << 20;
 /// How many characters of a line an error shows.
 const SHOWN_CHARS: usize = 2_000;
+/// How many characters of the user's code, and how many frames, an error of the type shows.
+const SHOWN_CODE: usize = 160;
+const SHOWN_FRAMES: usize = 16;
 
 /// The program under test.
 #[derive(Debug)]
@@ -34,11 +39,33 @@ pub(super) struct Reply<'a> {
     #[serde(borrow, default, deserialize_with = "even_null")]
     result: Option<&'a RawValue>,
     error: Option<String>,
+    #[serde(rename = "type")]
+    error_type: Option<String>,
+    place: Option<Place>,
+    stack: Option<Vec<String>>,
     /// A mistake in the setup, for which no schedule is to blame.
     fatal: Option<String>,
     #[serde(default)]
     poisoned: bool,
     reached: Option<Vec<String>>,
+}
+
+/// The line of the user's code that an error comes from.
+#[derive(Deserialize)]
+struct Place {
+    file: String,
+    line: u64,
+    code: Option<String>,
+}
+
+impl fmt::Display for Place {
+    /// The code of the line stays the same while the file is edited, and its number does not.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.code {
+            Some(code) => write!(f, "{}: {}", self.file, String::from_iter(code.chars().take(SHOWN_CODE))),
+            None => write!(f, "{}:{}", self.file, self.line),
+        }
+    }
 }
 
 fn even_null<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Option<&'a RawValue>, D::Error> {
@@ -66,9 +93,21 @@ impl<'a> Reply<'a> {
 
     /// The JSON text of the result or the error's message, and the situations that the call has reached.
     pub(super) fn into_parts(self) -> (Result<&'a str, String>, Vec<String>) {
-        let result =
-            self.error.as_deref().map(printable).map_or(Ok(self.result.map_or("null", RawValue::get)), Err);
+        let result = self.error_text().map_or(Ok(self.result.map_or("null", RawValue::get)), Err);
         (result, self.reached.unwrap_or_default())
+    }
+
+    fn error_text(&self) -> Option<String> {
+        let message = printable(self.error.as_deref()?);
+        let origin = match (self.error_type.as_deref(), &self.place) {
+            (error_type, Some(place)) => Some(format!("{} in {place}", error_type.unwrap_or("an error"))),
+            (error_type, None) => error_type.map(str::to_owned),
+        };
+        let origin = origin.as_deref().map(printable);
+        let frames =
+            Vec::from_iter(self.stack.iter().flatten().take(SHOWN_FRAMES).map(|frame| printable(frame)));
+        let stack = frames.iter().map(String::as_str).collect();
+        Some(Raised { message: &message, origin: origin.as_deref(), stack }.to_string())
     }
 }
 

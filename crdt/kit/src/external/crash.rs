@@ -2,6 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use crdt::testkit::internal::Raised;
+
 static LAST: Mutex<Option<String>> = Mutex::new(None);
 
 pub(super) struct Crash {
@@ -21,7 +23,9 @@ impl Crash {
         if self.is_exact || last.is_none() {
             *last = Some(self.details);
         }
-        format!("the process {}", self.what)
+        let message = format!("the process {}", self.what);
+        let origin = if self.is_hang { "a hang" } else { "a crash" };
+        Raised { message: &message, origin: Some(origin), stack: Vec::new() }.to_string()
     }
 }
 

@@ -54,9 +54,19 @@ pub(super) struct Options {
     pub(super) buffers: Option<bool>,
     pub(super) thorough: bool,
     pub(super) nondeterministic: bool,
+    pub(super) topology: Links,
+    pub(super) repairs: bool,
     interleaving: Option<bool>,
     pub(super) new_device: bool,
     pub(super) must_report_saved: bool,
+}
+
+/// Which replicas exchange edits.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Links {
+    Any,
+    Star,
 }
 
 impl Default for Options {
@@ -71,6 +81,8 @@ impl Default for Options {
             buffers: None,
             nondeterministic: false,
             thorough: false,
+            topology: Links::Any,
+            repairs: false,
             interleaving: None,
             new_device: true,
             must_report_saved: false,
@@ -145,6 +157,8 @@ impl Description {
             "the option `steps` must be between 1 and 256"
         } else if !causal && !self.has("merge") && !self.has("merge_state") {
             "operations can only be delivered out of causal order if the type also has `edit` and `merge`"
+        } else if self.options.repairs && !self.has("merge") && !self.has("merge_state") {
+            "no operation carries a repair, so the option `repairs` needs a type with `edit` and `merge`"
         } else if self.options.must_report_saved && !self.has("saved") {
             "the option `must_report_saved` needs a live system with the function `saved`"
         } else if self.situations.iter().any(|name| name.contains(char::is_control)) {
@@ -156,15 +170,19 @@ impl Description {
     }
 
     /// Leaves out the functions that a second build lacks, and checks that the rest suffice.
-    pub(super) fn share_with(&mut self, second: &Description) -> Result<(), String> {
-        if !self.has("pack") || !second.has("pack") {
+    pub(super) fn share_with(&mut self, second: &Description, is_mixed: bool) -> Result<(), String> {
+        if !is_mixed && !(self.is_running() && second.is_running()) {
+            return Err("both need a current adapter, or protocol 2".to_owned());
+        }
+        if is_mixed && !(self.has("pack") && second.has("pack")) {
             return Err("both need a current adapter, or protocol 2 with `pack` and `unpack`".to_owned());
         }
-        if self.has("edit") && !(self.has("export_state") && second.has("export_state")) {
+        if is_mixed && self.has("edit") && !(self.has("export_state") && second.has("export_state")) {
             return Err("they need `export_state` and `merge_state`".to_owned());
         }
+        let flag = if is_mixed { "--with" } else { "--against" };
         for function in self.functions.extract_if(.., |function| !second.has(function)) {
-            eprintln!("note: the build after --with has no `{function}`, so neither build uses it");
+            eprintln!("note: the build after {flag} has no `{function}`, so neither build uses it");
         }
         self.check_functions(false)?;
         self.check_spec()

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crdt::testkit::{ByOps, Kit, Model, Reload, Subject};
 
-use super::description::{Description, Options};
+use super::description::{Description, Links, Options};
+use super::program::{Program, SecondBuild, in_second_build};
 use super::replica::{OpBased, Replica};
 use super::value::Value;
 use super::{probe, pure, running, standard};
@@ -44,8 +45,9 @@ fn configure<T>(mut kit: Kit<T>, description: &Description, shrink_time: Duratio
 where
     T: Model<Command = Value, View = Value> + Reload + 'static,
 {
-    let Options { replicas, steps, true_clocks, buffers, thorough, nondeterministic, .. } =
-        description.options();
+    let Options {
+        replicas, steps, true_clocks, buffers, thorough, nondeterministic, topology, repairs, ..
+    } = description.options();
     kit = kit.situations(description.situations()).shrink_for(shrink_time);
     if description.is_running() {
         kit = kit.running().flush_with(running::finish);
@@ -78,6 +80,15 @@ where
     }
     if true_clocks {
         kit = kit.true_clocks();
+    }
+    if Program::get().second() == Some(SecondBuild::Control) {
+        kit = kit.against(in_second_build);
+    }
+    if topology == Links::Star {
+        kit = kit.star();
+    }
+    if repairs {
+        kit = kit.repairs();
     }
     if let Some(buffers) = buffers {
         kit = kit.buffers(buffers);

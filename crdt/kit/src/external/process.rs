@@ -248,6 +248,18 @@ pub(super) fn supervise() {
     }
 }
 
+/// Ends this program when its standard input closes. That happens however the test that has started it ends.
+pub(super) fn exit_with_stdin() {
+    let watch = || {
+        // An error means the same as the end.
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        exit(INTERRUPTED, None)
+    };
+    if let Err(error) = thread::Builder::new().spawn(watch) {
+        abort(&format!("cannot watch standard input: {error}"));
+    }
+}
+
 fn exit(status: i32, error: Option<&str>) -> ! {
     // The lock is kept, so that other threads can neither start a process nor report the end of theirs.
     let mut children = children();

@@ -1,5 +1,6 @@
 //! [`Program`]: the program under test. There is one for all threads, because `Model::new` takes no context.
 
+use std::cell::Cell;
 use std::sync::{Mutex, OnceLock};
 
 use super::connection::{Connection, Target};
@@ -11,9 +12,24 @@ const FIRST_PROTOCOL: u8 = 1;
 
 static PROGRAM: OnceLock<Program> = OnceLock::new();
 
+thread_local! {
+    /// The build that runs the schedules of this thread, unless the builds are mixed.
+    static CURRENT_BUILD: Cell<usize> = const { Cell::new(0) };
+}
+
+/// What a second build is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SecondBuild {
+    /// It runs the odd replicas.
+    Mixed,
+    /// It repeats each schedule that has failed.
+    Control,
+}
+
 pub(super) struct Program {
     /// One build of the program, or two.
     builds: &'static [Target],
+    second: Option<SecondBuild>,
     description: Description,
     /// The process that has described the first build. Loading a library again can take a second.
     spare: Mutex<Option<Connection>>,
@@ -21,19 +37,24 @@ pub(super) struct Program {
 
 impl Program {
     /// Asks the builds about their type, and makes them the program under test.
-    pub(super) fn select(builds: Vec<Target>, is_live: bool) -> &'static Program {
+    pub(super) fn select(
+        builds: Vec<Target>,
+        second: Option<SecondBuild>,
+        is_live: bool,
+    ) -> &'static Program {
         if PROGRAM.get().is_some() {
             process::abort("a program can test only one external command");
         }
         let builds = &*builds.leak();
         let (mut description, connection) = describe(&builds[0], is_live);
-        if let Some(second) = builds.get(1)
-            && let Err(error) = description.share_with(&describe(second, is_live).0)
+        let is_mixed = second == Some(SecondBuild::Mixed);
+        if let Some(other) = builds.get(1)
+            && let Err(error) = description.share_with(&describe(other, is_live).0, is_mixed)
         {
             process::abort(&format!("the two builds cannot be tested together: {error}"));
         }
         let spare = Mutex::new((description.is_running() && !is_live).then_some(connection));
-        PROGRAM.get_or_init(|| Program { builds, description, spare })
+        PROGRAM.get_or_init(|| Program { builds, second, description, spare })
     }
 
     pub(super) fn get() -> &'static Program {
@@ -49,9 +70,24 @@ impl Program {
         self.builds
     }
 
+    pub(super) fn second(&self) -> Option<SecondBuild> {
+        self.second
+    }
+
     pub(super) fn description(&self) -> &Description {
         &self.description
     }
+}
+
+pub(super) fn current_build() -> usize {
+    CURRENT_BUILD.get()
+}
+
+/// Runs a schedule in the second build alone.
+pub(super) fn in_second_build(play: &mut dyn FnMut()) {
+    CURRENT_BUILD.set(1);
+    play();
+    CURRENT_BUILD.set(0);
 }
 
 /// Whether the program has a function.

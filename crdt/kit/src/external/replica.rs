@@ -7,7 +7,7 @@ use crdt::testkit::{
 use serde_json::json;
 
 use super::json::printable;
-use super::program::{Program, has, is_running};
+use super::program::{Program, SecondBuild, current_build, has, is_running};
 use super::pure::{STANDARD_COMMAND, Term};
 use super::value::{Value, call, call_in, try_call, try_call_in};
 use super::{process, standard};
@@ -20,9 +20,12 @@ pub(super) enum Replica {
     Running(Replayed<Value>),
 }
 
-/// If there is a second build, it runs the odd replicas.
+fn are_builds_mixed() -> bool {
+    Program::get().second() == Some(SecondBuild::Mixed)
+}
+
 fn build_of(me: u8) -> usize {
-    usize::from(me) % Program::get().builds().len()
+    if are_builds_mixed() { usize::from(me) % 2 } else { current_build() }
 }
 
 impl Replica {
@@ -99,7 +102,7 @@ impl Model for Replica {
 
     fn merge(&mut self, other: &Self) {
         // A replica itself cannot be handed to the process of another build.
-        if !has("merge") || Program::get().builds().len() > 1 {
+        if !has("merge") || are_builds_mixed() {
             let state = other.read(|replica| call("export_state", &[replica]));
             return self.receive("merge_state", state);
         }
@@ -193,10 +196,10 @@ impl CombineOps for Replica {
 }
 
 impl Reload for Replica {
-    /// The first build does all loading, so a replica of the second build is upgraded when it restarts.
+    /// If the builds are mixed, the first does all loading. So a replica of the second build is upgraded when it restarts.
     fn reload(&self) -> Self {
         let saved = self.read(|replica| call("save", &[replica]));
-        Replica::made_by(move || call_in(0, "load", &[&saved]))
+        Replica::made_by(move || call_in(current_build(), "load", &[&saved]))
     }
 }
 
@@ -220,11 +223,13 @@ impl Spec for Replica {
         let encode = |event: &Event<Value>| {
             let earlier = history.events().zip(0_usize..).filter(|(other, _)| event.saw(other));
             let saw = Vec::from_iter(earlier.map(|(_, index)| index));
-            let (me, now, command) = (event.me, event.now, event.command.argument(0)?);
+            let (me, now, command) = (event.me, event.now, event.command.argument(current_build())?);
             Some(format!(r#"{{"replica":{me},"now":{now},"command":{command},"saw":{saw:?}}}"#))
         };
         match history.events().map(encode).collect::<Option<Vec<_>>>() {
-            Some(events) => call("spec", &[&Value::of(format_args!("[{}]", events.join(",")))]),
+            Some(events) => {
+                call_in(current_build(), "spec", &[&Value::of(format_args!("[{}]", events.join(",")))])
+            }
             // A rehearsal does not know the commands yet, and only needs a view that is equal to every other.
             None => Value::Term(Term::Placeholder(0)),
         }

@@ -61,6 +61,10 @@ impl User {
         run(&mut self.external(options, &adapter_for(TYPES, class)))
     }
 
+    pub(crate) fn write(&self, file: &str, text: &str) {
+        std::fs::write(self.0.path().join(file), text).unwrap();
+    }
+
     pub(crate) fn pids(&self) -> Vec<String> {
         let pids = std::fs::read_to_string(self.0.path().join("pids")).unwrap_or_default();
         pids.lines().map(str::to_owned).collect()

@@ -3,6 +3,7 @@
 
 mod exhaustive;
 mod external;
+mod failures;
 mod fuzz_crdt;
 mod javascript;
 mod laws;

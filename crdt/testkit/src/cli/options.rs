@@ -34,6 +34,8 @@ Options for fuzz:
   --seed N        Seed for the schedules; the same seed gives the same run [default: 1]
   --threads N     Worker threads; the result does not depend on them [default: one per processor]
   --fresh         Do not first try the failures that earlier runs have saved in --out
+  --keep-going    Report each distinct failure once, and go on in search of others
+  --known FILE    Keep going, and do not fail for the failures that this file lists
   --allow-unreached
                   Do not fail if a situation that the type names was never reached
 
@@ -65,6 +67,8 @@ pub(super) struct Options {
     pub(super) quiet: bool,
     pub(super) allow_unreached: bool,
     pub(super) fresh: bool,
+    pub(super) keeps_going: bool,
+    pub(super) known: Option<PathBuf>,
     internals: bool,
 }
 
@@ -88,6 +92,8 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
         quiet: false,
         allow_unreached: false,
         fresh: false,
+        keeps_going: false,
+        known: None,
         internals: false,
     };
     let mut edits = None;
@@ -96,6 +102,7 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
         match name.as_str() {
             "--json" => options.json = true,
             "--fresh" => options.fresh = true,
+            "--keep-going" => options.keeps_going = true,
             "--internals" => options.internals = true,
             "--quiet" => options.quiet = true,
             "--allow-unreached" => options.allow_unreached = true,
@@ -121,11 +128,13 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
                     "--total" => options.scope.total = small(64)?,
                     "--commands" => options.scope.commands = small(255)?,
                     "--out" => options.out = value.into(),
+                    "--known" => options.known = Some(value.into()),
                     _ => return Err(format!("unknown option {name}")),
                 }
             }
         }
     }
+    options.keeps_going |= options.known.is_some();
     let total = Some(options.scope.total).filter(|total| *total < u8::MAX);
     options.scope.edits = edits.or(total.map(|total| total.min(8))).unwrap_or(options.scope.edits);
     Ok(options)
