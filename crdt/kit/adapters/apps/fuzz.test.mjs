@@ -92,3 +92,11 @@ test('the report has the message of a mistake in the class', () => {
   assert.notEqual(status, 0, report)
   assert.match(report, /AppMistake: Idle must list its actions/)
 })
+
+test('a mistake in the class is no failure of a schedule', () => {
+  const app = 'export class Board extends yjsApp(Y) {}'
+  writeFileSync(join(project, 'empty.mjs'), `import * as Y from 'yjs'\nimport { yjsApp } from 'crdt-fuzz/apps'\n${app}`)
+  const { status, report } = fuzz('empty.mjs', 'Board')
+  assert.equal(status, 2, report)
+  assert.match(report, /Board must list its actions/)
+})

@@ -27,7 +27,7 @@ import { createContext, Script } from 'node:vm'
 const SELF = fileURLToPath(import.meta.url)
 const OPTIONS = [
   'replicas', 'steps', 'true_clocks', 'causal', 'once', 'canonical', 'buffers', 'interleaving', 'new_device',
-  'must_report_saved', 'thorough', 'nondeterministic',
+  'must_report_saved', 'thorough', 'nondeterministic', 'topology', 'repairs',
 ]
 /** The methods that are offered to the kit whenever a class has them. */
 const METHODS = [
@@ -911,7 +911,9 @@ class Replies {
   /** @param {unknown} error */
   error(error) {
     this.#reached.clear()
-    if (error instanceof Mistake) return `${JSON.stringify({ fatal: error.message })}\n`
+    // The base classes for apps cannot import this file, so their error is known by its name.
+    const isMistake = error instanceof Mistake || (error instanceof Error && error.name === 'AppMistake')
+    if (isMistake) return `${JSON.stringify({ fatal: error.message })}\n`
     if (!(error instanceof Error || types.isNativeError(error))) return `${JSON.stringify({ error: String(error), type: kindOf(error) })}\n`
     const origin = /^ +at (?:.*[/\\])?(.*?)\)?$/m.exec(error.stack ?? '')?.[1]
     const message = origin ? `${error} (${origin})` : String(error)

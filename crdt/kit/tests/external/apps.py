@@ -1,6 +1,7 @@
 """Types with several faults at once, and apps that have a server or repair their data."""
 
 import os
+from typing import ClassVar
 
 TAGS = ["red", "green", "blue", "grey", "pink"]
 
@@ -9,7 +10,7 @@ class Tags:
     """A grow-only set. The variable FAULTS names those of its faults that are on."""
 
     faults = os.environ.get("FAULTS", "").split(",")
-    commands = [*TAGS, "empty", "long"]
+    commands = (*TAGS, "empty", "long")
 
     def __init__(self, replica):
         self.tags = set()
@@ -42,11 +43,11 @@ class Tags:
 
 
 class OldTags(Tags):
-    faults = ["loses-red"]
+    faults = ("loses-red",)
 
 
 class MoreCommands(Tags):
-    commands = ["new", "newer", *Tags.commands, "newest"]
+    commands = ("new", "newer", *Tags.commands, "newest")
 
 
 class FewerCommands(Tags):
@@ -56,7 +57,7 @@ class FewerCommands(Tags):
 class Rows:
     """Last-writer-wins rows, which clients exchange only with the server."""
 
-    options = {"topology": "star", "replicas": [3, 5]}
+    options: ClassVar = {"topology": "star", "replicas": [3, 5]}
 
     def __init__(self, replica):
         self.replica = replica
@@ -94,7 +95,7 @@ class ServerKeepsItsRows(Rows):
 class Repairs(Rows):
     """Only one of x and y may be positive."""
 
-    options = {"repairs": True}
+    options: ClassVar = {"repairs": True}
 
     def edit(self, now, command):
         self.write(*command)
@@ -113,7 +114,7 @@ class Repairs(Rows):
 
 
 class Undeclared(Repairs):
-    options = {}
+    options: ClassVar = {"thorough": True}
 
 
 class RepairsForEver(Repairs):
@@ -128,7 +129,7 @@ class RepairsForEver(Repairs):
 class RepairsOnlyItself(Repairs):
     def repair(self):
         if not self.invariant():
-            self.rows["y"] = (*self.rows["y"][:2], 0)
+            self.rows["y"] = (*self.rows["y"][:2], -self.replica)
 
     def take(self, other):
         for key, row in other.rows.items():

@@ -123,7 +123,7 @@ fn correct_apps_with_a_server_or_with_repairs_pass_and_wrong_ones_fail() {
         ("RepairsForEver", 1, "still change a view"),
         ("RepairsOnlyItself", 1, "law broken: convergence"),
     ] {
-        let (found, out, err) = fuzz(&User::new(), "--schedules 60 --threads 1", class, "");
+        let (found, out, err) = fuzz(&User::new(), "--schedules 100 --threads 1", class, "");
         assert!(found == status && out.contains(text), "{class}: {out}{err}");
     }
 }

@@ -180,9 +180,10 @@ impl Window {
         if pace == Pace::Anything {
             self.sent.bulk += bytes as u64;
         }
+        let between_pings = self.fragment_bytes();
         let (_, unpinged) = self.unpinged.get_or_insert((now, 0));
         *unpinged += bytes;
-        *unpinged >= self.bytes / PARTS
+        *unpinged >= between_pings
     }
 
     pub(super) fn record_ping(&mut self, now: Instant, number: u64) {
