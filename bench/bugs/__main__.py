@@ -22,6 +22,7 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     parts = "find the bugs (the default), run the kit on the fixed releases, or measure the CPU for each edit"
     add("part", nargs="?", choices=["find", "fixed", "speed"], default="find", help=parts)
+    add("--blind", action="store_true", help="take the bugs that neither tool was developed with")
     add("--library", action="append", choices=library_names(), help="only this library; can be repeated")
     add("--bug", action="append", help="only bugs with this faulty release or these words; can be repeated")
     add("--releases", nargs=2, metavar=("FAULTY", "FIXED"), help="try these releases instead of the listed bugs")
@@ -38,7 +39,7 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def select_bugs(arguments: argparse.Namespace) -> list[Library]:
-    libraries = [Library(name) for name in arguments.library or library_names()]
+    libraries = [Library(name, arguments.blind) for name in arguments.library or library_names()]
     for library in libraries:
         if arguments.releases:
             library.bugs = [Bug("unlisted", *arguments.releases)]

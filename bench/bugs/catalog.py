@@ -26,14 +26,14 @@ class Subject:
 
 
 class Library:
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, is_blind: bool = False) -> None:
         entry = json.loads((LIBRARIES / f"{name}.json").read_text())
         self.name = name
         self.package: str = entry["package"]
         self.registry: Registry = entry["registry"]
         self.adapter: str = entry["adapter"]
         self.code = (LIBRARIES / self.adapter).read_bytes()
-        self.bugs = [Bug(**bug) for bug in entry["bugs"]]
+        self.bugs = [Bug(**bug) for bug in entry["blind" if is_blind else "bugs"]]
 
     def at(self, version: str) -> Subject:
         release = Release(self.registry, self.package, version)
