@@ -99,6 +99,7 @@ impl<'a> Cli<'a> {
         let result = options::parse(args).map_err(Stop::Error).and_then(|options| match command.as_str() {
             "list" => Ok(list(self.subjects, options.json)),
             "fuzz" => fuzz(self, &options),
+            _ if options.keeps_going => Err("--keep-going and --known are options of fuzz".into()),
             "exhaust" => exhaust(self, &options),
             "replay" => replay(self.subjects, &options),
             "draw" => draw(self, &options),

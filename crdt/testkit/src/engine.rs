@@ -1,5 +1,7 @@
 //! [`Engine`] runs, shrinks and draws the schedules of one type. It is what a [`Kit`](crate::Kit) configures.
 
+mod commands;
+
 use std::time::Duration;
 
 use crdt_core::testkit::situation::{self, Situations};
@@ -32,6 +34,8 @@ const NEEDS_NO_READS: &str = "this failure shows only if the replicas are not re
 
 /// See [`Kit::rehearse`](crate::Kit::rehearse).
 type Rehearse = fn(&dyn Fn());
+/// See [`Kit::against`](crate::Kit::against).
+type Control = fn(&mut dyn FnMut());
 /// Gives an edit at a replica other choices just before it runs, or leaves it out.
 type Adjust<'a> = &'a mut dyn FnMut(&mut World<'_>, u8, [u8; 5]) -> Option<[u8; 5]>;
 
@@ -44,8 +48,7 @@ pub(super) struct Engine {
     pub(super) rehearse: Option<Rehearse>,
     pub(super) shrink_time: Option<Duration>,
     pub(super) steering: Steering,
-    /// See [`Kit::against`](crate::Kit::against).
-    pub(super) control: Option<fn(&mut dyn FnMut())>,
+    pub(super) control: Option<Control>,
 }
 
 /// A broken law, with the index of the step at which it was noticed.
@@ -216,10 +219,8 @@ impl Engine {
             // The rest of the schedule may end in another fault of that build, which says nothing about this failure.
             let mut start = adjusted.clone();
             start.steps.truncate(failure.step.saturating_add(1));
-            control(&mut || {
-                let (other, _) = self.play_once(&start, choices, checks, Pace::Bulk, &mut unchanged);
-                failure.broken.is_shared = other.failure.is_some();
-            });
+            failure.broken.is_shared =
+                self.is_shared(control, &start, choices, checks, &failure.broken.identity());
             played.trace.broken = Some(Broken::clone(&failure.broken));
         }
         (played, adjusted)
@@ -316,11 +317,13 @@ impl Play for Engine {
             report.counts.add(&played.counts);
             if let Some(failure) = played.failure {
                 if self.steering.ignores(&failure.broken.identity()) {
+                    report.set_aside += 1;
                     continue;
                 }
                 report.failure = Some(self.counterexample(schedule, case.checks, failure));
                 return None;
             }
+            report.passed_edits += played.counts.kinds[Kind::Edit as usize];
             outcomes.push(Outcome { schedule, is_variation: case.is_variation, reached });
         }
         Some(outcomes)
@@ -359,23 +362,8 @@ impl Play for Engine {
         if commands.is_empty() || !self.faces.is_deterministic {
             return Ok(schedule);
         }
-        let mut commands = commands.iter();
-        let mut missing = None;
-        let (_, adjusted) =
-            self.play_once(&schedule, choices, Checks::End, Pace::Exact, &mut |world, at, saved| {
-                // An edit that is skipped has no saved command.
-                let is_wanted = missing.is_none() && world.preview(at, &saved).is_some();
-                let Some(command) = is_wanted.then(|| commands.next()).flatten() else { return Some(saved) };
-                let gives_it = |bytes: &[u8; 5]| {
-                    world.preview(at, bytes).is_some_and(|it| saved_commands::one_line(&it) == *command)
-                };
-                let found = saved_commands::candidates(saved).find(gives_it);
-                if found.is_none() {
-                    missing = Some(command.clone());
-                }
-                found.or(Some(saved))
-            });
-        missing.map_or(Ok(adjusted), Err)
+        let (schedule, missing) = self.find_commands(&schedule, choices, commands, usize::MAX);
+        missing.into_iter().next().map_or(Ok(schedule), Err)
     }
 
     fn allows(&self, schedule: &Schedule) -> bool {

@@ -33,6 +33,10 @@ pub struct Report {
     pub schedules: u64,
     /// The first failure, after shrinking.
     pub failure: Option<Box<Counterexample>>,
+    /// How many of the schedules have ended at a failure that was set aside.
+    pub(super) set_aside: u64,
+    /// The edits of the schedules that have passed.
+    pub(super) passed_edits: u64,
     pub(super) counts: Counts,
     pub(super) situations: Situations,
     pub(super) caveats: Vec<&'static str>,
@@ -47,6 +51,8 @@ impl Report {
     /// Adds the report of the schedules that followed.
     pub(super) fn add(&mut self, next: Report) {
         self.schedules += next.schedules;
+        self.set_aside += next.set_aside;
+        self.passed_edits += next.passed_edits;
         self.counts.add(&next.counts);
         self.situations.add(&next.situations);
         self.failure = next.failure;

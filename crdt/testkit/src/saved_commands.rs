@@ -7,7 +7,10 @@ use crate::story::Counterexample;
 
 const EDIT: &str = "# edit ";
 /// How many random choices are tried for one command, after all that differ in a single byte.
-const RANDOM_TRIES: usize = 8_192;
+const RANDOM_TRIES: usize = 2_048;
+
+/// How many [`candidates`] it takes to try every other first and second choice, which select the kind of a command and its target.
+pub(super) const FEW_CANDIDATES: usize = 1 + 2 * 256;
 
 /// A command as it is saved, on one line.
 pub(super) fn one_line(command: &str) -> String {

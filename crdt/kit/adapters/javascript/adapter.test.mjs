@@ -224,6 +224,7 @@ test('protocol: an error has its type, the line of the user and a short stack', 
     error: 'TypeError: too deep (library.mjs:2:26)',
     type: 'TypeError',
     place: { file: 'shelf.mjs', line: 5, code: 'view() { descend(30) }' },
+    cause: { file: 'library.mjs', line: 2, code: SHELF_FILES['library.mjs'].split('\n')[1].trim() },
     stack: ['descend (library.mjs:2:26)', ...Array(10).fill('descend (library.mjs:3:3)'), 'Shelf.view (shelf.mjs:5:16)'],
   })
   assert.equal(rejected.type, 'Refusal')
@@ -232,4 +233,13 @@ test('protocol: an error has its type, the line of the user and a short stack', 
   assert.deepEqual(picked.stack, ['Shelf.command (shelf.mjs:7:28)'])
   assert.deepEqual(inherited.place, { file: 'base.mjs', line: 3, code: 'helper() { null.field }' })
   assert.deepEqual(thrown, { error: 'a string', type: 'String' })
+})
+
+test('protocol: the code of an error is its whole statement', async (t) => {
+  const cwd = dirname(await writeClass(t, ''))
+  const methods = 'command() {} edit() {} merge() {}'
+  await writeFile(join(cwd, 'wrapped.mjs'), `export class Wrapped {\n${methods} view() {}\ninvariant() {\n  throw new Error(\n    'one',\n  )\n}\n}`)
+  const input = [keep(0, 'create', 0), ask('invariant', A)].map((request) => `${JSON.stringify(request)}\n`).join('')
+  const output = execFileSync(process.execPath, [ADAPTER, 'wrapped.mjs', 'Wrapped'], { cwd, input, encoding: 'utf8' })
+  assert.equal(JSON.parse(output.trim().split('\n')[1]).place.code, "throw new Error( 'one', )")
 })

@@ -42,6 +42,8 @@ const TURN_MS = 50
 const CHECKED_MERGES = 200
 /** How many frames of a stack a reply has, and how many characters each. */
 const STACK_FRAMES = 12
+/** How many lines of a statement tell one error from another. */
+const STATEMENT_LINES = 12
 const FRAME_CHARACTERS = 200
 /** The kit's default limits for a reply and for the first one, in milliseconds. */
 const REPLY_MS = 10_000
@@ -130,6 +132,8 @@ export async function check(subject, ...args) {
   const law = Math.max(report.indexOf('law broken:'), 0)
   const message = (report.slice(law) + report.slice(0, law) + errors.slice(-10_000)).trim()
   if (status !== 0) throw status === 1 ? new AssertionError({ message }) : new Error(message)
+  // A test seldom looks at the result, but its author must learn that a saved failure tests nothing any more.
+  for (const warning of errors.match(/^warning: the saved failure .*/gm) ?? []) console.warn(warning)
   return report + (errors.match(/^.*\bnote: .*\n/gm) ?? []).join('')
 }
 
@@ -930,8 +934,25 @@ class Replies {
     const shown = frames.slice(0, STACK_FRAMES)
     if (!blamed) return { stack: shown.map(showFrame) }
     if (!shown.includes(blamed)) shown[STACK_FRAMES - 1] = blamed
-    const code = this.#source(blamed.file).lines[blamed.line - 1]?.trim()
-    return { place: { file: basename(blamed.file), line: blamed.line, code }, stack: shown.map(showFrame) }
+    const place = this.#placeOf(blamed)
+    // An app may check all its rules on one line, in a loop.
+    if (error.name === 'BrokenInvariant') return { place: { ...place, code: error.message }, stack: shown.map(showFrame) }
+    // One line of the class may call all of the app's own modules.
+    const [innermost = blamed] = users
+    const cause = innermost.file === blamed.file ? undefined : this.#placeOf(innermost)
+    return { place, cause, stack: shown.map(showFrame) }
+  }
+
+  /** A formatter may have wrapped the statement, so its code goes on until its brackets are closed. @param {{ file: string, line: number }} frame */
+  #placeOf({ file, line }) {
+    const parts = []
+    let depth = 0
+    for (const text of this.#source(file).lines.slice(line - 1, line - 1 + STATEMENT_LINES)) {
+      parts.push(text.trim())
+      depth += text.split(/[([{]/).length - text.split(/[)\]}]/).length
+      if (depth <= 0) break
+    }
+    return { file: basename(file), line, code: parts.join(' ') || undefined }
   }
 
   /** A class does not tell its file, so the files of a stack are searched for its definition. @param {string} file */

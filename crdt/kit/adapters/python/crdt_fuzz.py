@@ -38,6 +38,7 @@ import sysconfig
 import tempfile
 import threading
 import traceback
+import warnings
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
@@ -69,6 +70,8 @@ _CHECKED_MERGES = 200
 # How many frames of a stack a reply has, and how many characters each.
 _STACK_FRAMES = 12
 _FRAME_CHARACTERS = 200
+# How many lines of a statement tell one error from another.
+_STATEMENT_LINES = 12
 # How often the test's process looks whether the kit has ended.
 _POLL_SECONDS = 0.02
 # How long a method may go on once the kit has closed its connection, and how long it then has to give way to an exception.
@@ -149,6 +152,9 @@ def check(crdt: type, *options: str, in_process: bool | None = None) -> None:
         raise error(f"{law}{picture}{summary}{errors[-10_000:]}".strip())
     print(report, end="")
     print(errors[-10_000:], end="", file=sys.stderr)
+    # pytest hides the output of a test that passes, but lists its warnings.
+    for warning in re.findall(r"^warning: (the saved failure .*)", errors, re.MULTILINE):
+        warnings.warn(warning, stacklevel=2)
 
 
 def _is_monkeypatched() -> bool:
@@ -856,10 +862,27 @@ def _locate(innermost_first: list[_Frame], crdt: type | None) -> dict[str, objec
     blamed = next((frame for frame in users if crdt and frame.module == crdt.__module__), users[0])
     if blamed not in shown:
         shown[-1] = blamed
-    place: dict[str, object] = {"file": Path(blamed.file).name, "line": blamed.line}
-    if code := linecache.getline(blamed.file, blamed.line).strip():
+    located: dict[str, object] = {"place": _place_of(blamed), "stack": [frame.show() for frame in shown]}
+    # One line of the class may call all of the app's own modules.
+    if users[0].file != blamed.file:
+        located["cause"] = _place_of(users[0])
+    return located
+
+
+def _place_of(frame: _Frame) -> dict[str, object]:
+    """A formatter may have wrapped the statement, so its code goes on until its brackets are closed."""
+    parts = []
+    depth = 0
+    for line in range(frame.line, frame.line + _STATEMENT_LINES):
+        text = linecache.getline(frame.file, line).strip()
+        parts.append(text)
+        depth += sum(map(text.count, "([{")) - sum(map(text.count, ")]}"))
+        if depth <= 0:
+            break
+    place: dict[str, object] = {"file": Path(frame.file).name, "line": frame.line}
+    if code := " ".join(parts).strip():
         place["code"] = code
-    return {"place": place, "stack": [frame.show() for frame in shown]}
+    return place
 
 
 def _answer(crdt: type, handle: Callable[[dict[str, Any]], object], requests: list[Any], replies: BinaryIO) -> None:

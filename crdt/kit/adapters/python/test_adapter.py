@@ -367,6 +367,7 @@ def test_protocol_names_the_line_of_the_class_below_a_deep_library(error_of):
         "error": "KeyError: 'book' (library.py:3, in descend)",
         "type": "KeyError",
         "place": {"file": "shelf.py", "line": 8, "code": "return descend(30)"},
+        "cause": {"file": "library.py", "line": 3, "code": LIBRARY.splitlines()[2].strip()},
         "stack": ["library.py:3, in descend"] * 11 + ["shelf.py:8, in view"],
     }
 

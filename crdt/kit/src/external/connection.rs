@@ -22,7 +22,7 @@ const MAX_LINE_BYTES: usize = 64 << 20;
 /// How many characters of a line an error shows.
 const SHOWN_CHARS: usize = 2_000;
 /// How many characters of the user's code, and how many frames, an error of the type shows.
-const SHOWN_CODE: usize = 160;
+const SHOWN_CODE: usize = 400;
 const SHOWN_FRAMES: usize = 16;
 
 /// The program under test.
@@ -42,6 +42,8 @@ pub(super) struct Reply<'a> {
     #[serde(rename = "type")]
     error_type: Option<String>,
     place: Option<Place>,
+    /// The innermost line of the user's code, if that is in another file than the class.
+    cause: Option<Place>,
     stack: Option<Vec<String>>,
     /// A mistake in the setup, for which no schedule is to blame.
     fatal: Option<String>,
@@ -103,7 +105,8 @@ impl<'a> Reply<'a> {
             (error_type, Some(place)) => Some(format!("{} in {place}", error_type.unwrap_or("an error"))),
             (error_type, None) => error_type.map(str::to_owned),
         };
-        let origin = origin.as_deref().map(printable);
+        let cause = self.cause.as_ref().map_or_else(String::new, |cause| format!(", from {cause}"));
+        let origin = origin.map(|origin| printable(&(origin + &cause)));
         let frames =
             Vec::from_iter(self.stack.iter().flatten().take(SHOWN_FRAMES).map(|frame| printable(frame)));
         let stack = frames.iter().map(String::as_str).collect();

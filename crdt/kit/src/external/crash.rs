@@ -24,7 +24,8 @@ impl Crash {
             *last = Some(self.details);
         }
         let message = format!("the process {}", self.what);
-        let origin = if self.is_hang { "a hang" } else { "a crash" };
+        // The message of a crash has the exit status. That of a hang has the timeout, which says nothing about the fault.
+        let origin = if self.is_hang { "a hang" } else { &message };
         Raised { message: &message, origin: Some(origin), stack: Vec::new() }.to_string()
     }
 }

@@ -22,7 +22,9 @@ class Tags:
         if tag == "empty" and "empty" in self.faults:
             raise ValueError("the empty tag")
         if tag == "long" and "long" in self.faults:
-            raise ValueError(f"a long tag after {len(self.tags)} others")
+            raise ValueError(
+                f"a long tag after {len(self.tags)} others",
+            )
         self.tags.add(tag)
 
     def merge(self, other):
@@ -44,6 +46,15 @@ class Tags:
 
 class OldTags(Tags):
     faults = ("loses-red",)
+
+
+class BrokenTags(Tags):
+    def view(self):
+        raise ImportError("the old library is missing")
+
+
+class OnlyEmpty(Tags):
+    commands = ("empty",)
 
 
 class MoreCommands(Tags):

@@ -11,7 +11,7 @@ const TYPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/apps.py
 /// Each fault of `Tags`, and how its identity starts.
 const FAULTS: [(&str, &str); 4] = [
     ("empty", r#"no-panic: ValueError in apps.py: raise ValueError("the empty"#),
-    ("long", r#"no-panic: ValueError in apps.py: raise ValueError(f"a long"#),
+    ("long", r#"no-panic: ValueError in apps.py: raise ValueError( f"a long"#),
     ("buffer", "no-panic: MemoryError in apps.py: "),
     ("full", "invariant"),
 ];
@@ -70,6 +70,10 @@ fn a_run_fails_only_for_the_failures_that_are_not_known() {
         "{out}"
     );
 
+    let (status, _, err) = fuzz(&user, "--known known.txt --schedules 20", "OnlyEmpty", "empty");
+    assert!(status == 2 && err.contains("nothing was tested"), "{err}");
+    assert_eq!(fuzz(&user, "exhaust --known known.txt", "Tags", "").0, 2);
+
     user.write("known.txt", "\nValueError");
     let (status, _, err) = fuzz(&user, "--known known.txt", "Tags", "");
     assert!(status == 2 && err.contains("known.txt: line 2 "), "{err}");
@@ -81,14 +85,18 @@ fn a_second_build_tells_a_new_fault_from_a_frequent_old_one() {
     if !has_python() {
         return;
     }
-    let old = shell_words::join(adapter_for(TYPES, "OldTags"));
-    for (faults, status) in [("loses-red", 0), ("loses-red,loses-pink", 1)] {
+    for (old, new, faults, status, text) in [
+        ("OldTags", "Tags", "loses-red", 0, "in both builds: "),
+        ("OldTags", "MoreCommands", "loses-red", 0, "in both builds: "),
+        ("OldTags", "Tags", "loses-red,loses-pink", 1, r#""pink""#),
+        ("BrokenTags", "Tags", "loses-red", 1, "new: "),
+    ] {
         let user = User::new();
+        let old = shell_words::join(adapter_for(TYPES, old));
         let mut command = user.command(crate::external::PROGRAM);
-        command.args(["external", "--schedules", "150", "--threads", "1", "--against", &old, "--"]);
-        let (found, out, err) = run(command.args(adapter_for(TYPES, "Tags")).env("FAULTS", faults));
-        assert!(found == status && out.contains("in both builds: "), "{out}{err}");
-        assert_eq!(out.contains(r#""pink""#), status == 1, "{out}");
+        command.args(["external", "--schedules", "100", "--threads", "1", "--against", &old, "--"]);
+        let (found, out, err) = run(command.args(adapter_for(TYPES, new)).env("FAULTS", faults));
+        assert!(found == status && out.contains(text), "{old} {new}: {out}{err}");
     }
 }
 

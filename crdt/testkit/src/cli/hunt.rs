@@ -78,6 +78,11 @@ impl<'a> Hunt<'a> {
 
         print_summary(subject, &self.total, self.started.elapsed(), options);
         self.print_failures();
+        let is_blocked =
+            self.total.schedules > 0 && self.total.passed_edits == 0 && !self.reported.is_empty();
+        if is_blocked && self.total.failure.is_none() {
+            return Err("no schedule with an edit has got past the failures that are set aside, so nothing was tested".into());
+        }
         Ok(self.total.passed() || self.total.failure.is_none() && options.allow_unreached)
     }
 
@@ -112,6 +117,12 @@ impl<'a> Hunt<'a> {
             }
         }
         if !self.options.json {
+            let Report { set_aside, passed_edits, .. } = self.total;
+            if !self.reported.is_empty() {
+                say!(
+                    "  {set_aside} more schedules have ended at these failures; those that passed made {passed_edits} edits"
+                );
+            }
             for identity in self.known.iter().filter(|identity| !self.reported.contains(identity)) {
                 say!("  known, but not found in this run: {identity}");
             }
