@@ -17,7 +17,8 @@ fn prefix(name: &str) -> String {
 /// Writes the replay file under the first name that no other failure has, and returns its path.
 fn write_replay(failure: &Counterexample, name: &str, dir: &Path) -> io::Result<PathBuf> {
     let law = failure.outcome();
-    let text = format!("# {name}: {law}\n{}{}\n", saved_commands::write(failure), failure.replay());
+    let text =
+        format!("# {name}: {law}\n{}{}\n", saved_commands::write(&failure.commands()), failure.replay());
     std::fs::create_dir_all(dir)?;
     let mut path = dir.join(format!("{}{law}.replay", prefix(name)));
     for next in 2.. {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::law::Law;
+use crate::law::{Broken, Law};
 
 /// The law that a failure breaks, and the error behind it if the type has raised one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -19,10 +19,6 @@ impl Identity {
         // A formatter may indent the line differently, and so may somebody who edits a list of known failures.
         let origin = origin.map(|origin| Vec::from_iter(origin.split_whitespace()).join(" "));
         Identity { law, origin, is_shared: false }
-    }
-
-    pub(super) fn shared_if(self, is_shared: bool) -> Self {
-        Identity { is_shared, ..self }
     }
 
     pub(super) fn is_shared(&self) -> bool {
@@ -63,37 +59,9 @@ impl fmt::Display for Identity {
     }
 }
 
-const RAISED: &str = "\nraised: ";
-const FRAME: &str = "\nat ";
-
-/// An error of a type in another process. It reaches the kit as a text, in a panic or from an invariant.
-#[derive(Clone, Debug)]
-pub struct Raised<'a> {
-    /// What the error says.
-    pub message: &'a str,
-    /// The type of the error and the line of the user's code, which make up the identity of the failure.
-    pub origin: Option<&'a str>,
-    /// The frames of its stack, the innermost first.
-    pub stack: Vec<&'a str>,
-}
-
-impl<'a> Raised<'a> {
-    /// Reads what `Display` has written. Any other text is only a message.
-    pub(super) fn parse(text: &'a str) -> Self {
-        let Some((message, details)) = text.split_once(RAISED) else {
-            return Raised { message: text, origin: None, stack: Vec::new() };
-        };
-        let mut lines = details.split(FRAME);
-        Raised { message, origin: lines.next(), stack: lines.collect() }
-    }
-}
-
-impl fmt::Display for Raised<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.message)?;
-        let Some(origin) = self.origin else { return Ok(()) };
-        write!(f, "{RAISED}{origin}")?;
-        self.stack.iter().try_for_each(|frame| write!(f, "{FRAME}{frame}"))
+impl Broken {
+    pub(super) fn identity(&self) -> Identity {
+        Identity { is_shared: self.is_shared, ..Identity::new(self.law, self.origin.as_deref()) }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::identity::{Identity, Raised};
+use crate::raised::Raised;
 
 /// A property that a CRDT must satisfy. Below, `⊔` is [`Model::merge`](super::Model::merge), and states are
 /// compared by their [views](super::Model::view).
@@ -136,10 +136,6 @@ impl Broken {
             broken.sides.push((label.to_owned(), frame.to_owned()));
         }
         broken
-    }
-
-    pub(super) fn identity(&self) -> Identity {
-        Identity::new(self.law, self.origin.as_deref()).shared_if(self.is_shared)
     }
 }
 

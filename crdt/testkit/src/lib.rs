@@ -79,6 +79,7 @@ pub mod reading {
     #![doc = include_str!("reading.md")]
 }
 pub mod internal;
+mod raised;
 mod replayed;
 mod report;
 mod rng;

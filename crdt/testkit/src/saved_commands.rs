@@ -3,7 +3,6 @@
 //! A schedule holds only choices. If those now give another command, the kit looks for choices that give the saved one.
 
 use crate::rng::Rng;
-use crate::story::Counterexample;
 
 const EDIT: &str = "# edit ";
 /// How many random choices are tried for one command, after all that differ in a single byte.
@@ -18,8 +17,8 @@ pub(super) fn one_line(command: &str) -> String {
 }
 
 /// One comment for each edit.
-pub(super) fn write(story: &Counterexample) -> String {
-    let lines = (1..).zip(story.commands());
+pub(super) fn write(commands: &[String]) -> String {
+    let lines = (1..).zip(commands);
     lines.map(|(number, command)| format!("{EDIT}{number}: {command}\n")).collect()
 }
 
