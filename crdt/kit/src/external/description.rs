@@ -171,7 +171,8 @@ impl Description {
 
     /// Leaves out the functions that a second build lacks, and checks that the rest suffice.
     pub(super) fn share_with(&mut self, second: &Description, is_mixed: bool) -> Result<(), String> {
-        if !is_mixed && !(self.is_running() && second.is_running()) {
+        let are_running = self.is_running() && second.is_running();
+        if !is_mixed && !are_running {
             return Err("both need a current adapter, or protocol 2".to_owned());
         }
         if is_mixed && !(self.has("pack") && second.has("pack")) {
