@@ -949,7 +949,9 @@ class Replies {
     let depth = 0
     for (const text of this.#source(file).lines.slice(line - 1, line - 1 + STATEMENT_LINES)) {
       parts.push(text.trim())
-      depth += text.split(/[([{]/).length - text.split(/[)\]}]/).length
+      // Brackets in strings and comments do not count.
+      const bare = text.replace(/(["'`])(?:\\.|[^\\])*?\1|\/\/.*/g, '')
+      depth += bare.split(/[([{]/).length - bare.split(/[)\]}]/).length
       if (depth <= 0) break
     }
     return { file: basename(file), line, code: parts.join(' ') || undefined }

@@ -876,7 +876,9 @@ def _place_of(frame: _Frame) -> dict[str, object]:
     for line in range(frame.line, frame.line + _STATEMENT_LINES):
         text = linecache.getline(frame.file, line).strip()
         parts.append(text)
-        depth += sum(map(text.count, "([{")) - sum(map(text.count, ")]}"))
+        # Brackets in strings and comments do not count.
+        bare = re.sub(r"""(["'])(?:\\.|[^\\])*?\1|#.*""", "", text)
+        depth += sum(map(bare.count, "([{")) - sum(map(bare.count, ")]}"))
         if depth <= 0:
             break
     place: dict[str, object] = {"file": Path(frame.file).name, "line": frame.line}
