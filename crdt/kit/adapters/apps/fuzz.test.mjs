@@ -89,14 +89,6 @@ test('the report has the message of a mistake in the class', () => {
   const code = "import * as Y from 'yjs'\nimport { yjsApp } from 'crdt-fuzz/apps'\nexport class Idle extends yjsApp(Y) {}"
   writeFileSync(join(project, 'idle.mjs'), code)
   const { status, report } = fuzz('idle.mjs', 'Idle')
-  assert.notEqual(status, 0, report)
-  assert.match(report, /AppMistake: Idle must list its actions/)
-})
-
-test('a mistake in the class is no failure of a schedule', () => {
-  const app = 'export class Board extends yjsApp(Y) {}'
-  writeFileSync(join(project, 'empty.mjs'), `import * as Y from 'yjs'\nimport { yjsApp } from 'crdt-fuzz/apps'\n${app}`)
-  const { status, report } = fuzz('empty.mjs', 'Board')
   assert.equal(status, 2, report)
-  assert.match(report, /Board must list its actions/)
+  assert.match(report, /^crdt-fuzz: Idle must list its actions/)
 })
