@@ -226,6 +226,7 @@ impl Engine {
         (played, adjusted)
     }
 
+    /// Runs a schedule in the current build alone, and returns it as `adjust` has left it.
     fn play_once(
         &self,
         schedule: &Schedule,
@@ -242,6 +243,7 @@ impl Engine {
             while let Some(next) = adjusted.steps.get_mut(step) {
                 if let Step::Edit { at, bytes } = next {
                     let Some(chosen) = adjust(&mut world, *at, *bytes) else {
+                        // The edit takes no step and no time, so the shorter schedule replays exactly this run.
                         adjusted.steps.remove(step);
                         continue;
                     };
@@ -254,6 +256,7 @@ impl Engine {
             world.settle(schedule.form)
         });
 
+        // After a failure, the type may panic again while it is shown or dropped. The first failure is the one to report.
         let ends =
             if pace == Pace::Traced { quietly(|| world.ends()).unwrap_or_default() } else { Vec::new() };
         let counts = world.counts();
