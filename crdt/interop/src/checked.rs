@@ -156,6 +156,11 @@ impl Rollback {
         self.needs_stored
     }
 
+    /// Why the edit was refused.
+    pub fn error(&self) -> &EditError {
+        &self.error
+    }
+
     /// Rebuilds the document as it was before the edit, and returns why the edit was refused. This costs as much as
     /// loading it. `None` if `stored` is needed but missing or incomplete: the node then treats the document as one
     /// that [could not be read](crdt_sync::Node::loaded).

@@ -252,6 +252,13 @@ impl Shape {
         if is_element { self.check_element(node) } else { Ok(()) }
     }
 
+    /// Whether a rule makes the string at a JSON pointer a text.
+    #[doc(hidden)]
+    pub fn is_text(&self, path: &str) -> bool {
+        let keys = keys_of(path);
+        self.rules.iter().any(|selection| selection.rule == Rule::Text && selection.selects_keys(&keys))
+    }
+
     /// The same rules, which pass over the parts that they cannot apply to.
     #[doc(hidden)]
     #[must_use]

@@ -69,6 +69,17 @@ impl Place<'_> {
         }
     }
 
+    /// Also keeps the text while it is empty. The key was there before this edit, so an undo must not take it away after others
+    /// have deleted all characters.
+    pub(super) fn convert_string_and_keep(&mut self) {
+        let has_string = self.may_share_name_with(ContainerType::Register)
+            && self.state().plain_string(&self.path()).is_some_and(|string| !string.is_empty());
+        self.convert_string();
+        if has_string && self.state().plain_string(&self.path()).is_none() {
+            self.undoable_if_own(&[], Place::keep);
+        }
+    }
+
     pub(super) fn convert_integer(&mut self) {
         if self.may_share_name_with(ContainerType::Register)
             && let Some(n) = self.state().plain_integer(&self.path()).filter(|n| *n != 0)

@@ -154,7 +154,7 @@ impl MapMut<'_> {
     /// or string that is there keeps its content, and a value of another type is [deleted](Self::delete). Calling
     /// this again writes nothing.
     pub fn create_text(&mut self, key: &str) -> TextMut<'_> {
-        self.key(key, ContainerType::Text).convert_string();
+        self.key(key, ContainerType::Text).convert_string_and_keep();
         self.0.create_key(key, ContainerType::Text).into_text()
     }
 

@@ -17,6 +17,10 @@ const MAX_WRAPPERS: usize = 4 * MAX_DEPTH;
 /// feature `arbitrary_precision` or `raw_value`.
 const JSON_PRIVATE: &str = "$serde_json::private::";
 
+/// A struct with this name has plain fields, and is written as a whole whatever the shape says. The client's reference to an
+/// attachment is one.
+const ATOMIC_STRUCT: &str = "$crdt::atomic";
+
 pub(crate) fn to_node<T: Serialize + ?Sized>(value: &T) -> Result<Node, ValueError> {
     Serializer::default().node(value)
 }
@@ -323,6 +327,9 @@ impl MapBuilder {
     }
 
     fn end_struct(self) -> Result<Node, ValueError> {
+        if self.name == ATOMIC_STRUCT {
+            return Ok(Node::Map(self.entries, Absent::Delete, MapKind::Atomic));
+        }
         let Some(private) = self.name.strip_prefix(JSON_PRIVATE) else {
             let tag =
                 self.entries.iter().find(|(_, field)| matches!(field, Node::Scalar(_, ScalarKind::Tag)));
