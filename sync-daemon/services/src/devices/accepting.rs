@@ -168,7 +168,9 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
             return hello::send(&mut stream, &Reply::Refused(reason)).await;
         }
     };
-    hello::send(&mut stream, &Reply::Welcome(devices.hello(port, id))).await?;
+    let own = devices.hello(port, id);
+    let said = own.sharing.clone().unwrap_or_default();
+    hello::send(&mut stream, &Reply::Welcome(own)).await?;
     if controls {
         host.tasks.spawn(older::run_channel(devices.clone(), device, stream));
         return Ok(());
@@ -181,7 +183,8 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
         }
         return Ok(());
     }
-    let link = host.streams.accept(stream, granted).await?.with_device(id.to_string());
-    devices.hold(device, connection, link.run());
+    let link = host.streams.accept(stream, granted).await;
+    device.check_still_shared(&said).map_err(io::Error::other)?;
+    devices.hold(device, connection, link?.with_device(id.to_string()).run());
     Ok(())
 }

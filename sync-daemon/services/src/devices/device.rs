@@ -22,7 +22,10 @@ use super::channel::{Channel, REQUEST, Request};
 use super::hello::{Hello, printable};
 use super::key::DeviceId;
 use super::record::Record;
+use super::sharing::Sharing;
 use crate::auth::{Authenticator, Grant};
+
+const PAIRING_CHANGED: &str = "reconnecting, because the pairing has changed";
 
 /// Two links that begin within this time come from both sides dialing at once.
 const SIMULTANEOUS: Duration = Duration::from_secs(3);
@@ -233,9 +236,26 @@ impl Device {
         self.state.send_modify(|state| {
             edit(&mut state.record);
             std::mem::take(&mut state.ended).0.store(true, Ordering::Release);
-            state.unlink("reconnecting, because the pairing has changed".to_owned());
+            state.unlink(PAIRING_CHANGED.to_owned());
         });
         self.news.notify_one();
+    }
+
+    /// Follows a handshake in which this daemon has `said` what it shares. If that has changed since, the device has just taken
+    /// over the old list, perhaps after the new one. Only another handshake corrects it, so this ends the current link.
+    pub(super) fn check_still_shared(&self, said: &Sharing) -> Result<(), String> {
+        let has_changed = self.state.send_if_modified(|state| {
+            let has_changed = state.record.ours != *said;
+            if has_changed {
+                state.unlink(PAIRING_CHANGED.to_owned());
+            }
+            has_changed
+        });
+        if has_changed {
+            self.news.notify_one();
+            return Err(PAIRING_CHANGED.to_owned());
+        }
+        Ok(())
     }
 
     /// Ends the pairing and its link.

@@ -17,6 +17,7 @@ use super::device::{Connection, Device};
 use super::hello::{self, Hello, Reply, printable};
 use super::key::{DeviceId, DeviceKey};
 use super::record::Side;
+use super::sharing::Sharing;
 use super::{Devices, PairError, Ticket, addresses, older};
 
 pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(200);
@@ -30,6 +31,8 @@ struct Welcomed {
     stream: TlsStream<TcpStream>,
     address: String,
     hello: Hello,
+    /// What this daemon has said that it shares.
+    said: Option<Sharing>,
 }
 
 pub(super) async fn join(
@@ -47,7 +50,7 @@ pub(super) async fn join(
     let addresses = addresses::merge(ticket.addresses().to_vec());
     let with_secret = |hello| Hello { secret: Some(ticket.secret()), ..hello };
     let (hello, dialed) = match greet(&devices, ticket.device(), addresses.clone(), with_secret).await {
-        Ok(Welcomed { stream, address, hello }) => (hello, Some((stream, address))),
+        Ok(Welcomed { stream, address, hello, .. }) => (hello, Some((stream, address))),
         Err(error @ PairError::Unreachable(_)) => {
             let own = with_secret(devices.hello(devices.port().await?, ticket.device()));
             let reply = join_on_link(&devices, ticket.device(), own).await.ok_or(error)?;
@@ -67,7 +70,7 @@ pub(super) async fn join(
     let device = added.await?;
     // The two are paired now. If this link fails, the next attempt follows.
     if let Some((stream, address)) = dialed
-        && let Err(reason) = link(&devices, &device, Welcomed { stream, address, hello }).await
+        && let Err(reason) = link(&devices, &device, Welcomed { stream, address, hello, said: None }).await
     {
         device.fail(reason);
     }
@@ -148,11 +151,14 @@ async fn dial(devices: &Devices, device: &Arc<Device>, addresses: Vec<String>) -
 
 /// Starts a link, which then runs in a task of its own.
 async fn link(devices: &Devices, device: &Arc<Device>, welcomed: Welcomed) -> Result<(), String> {
-    let (Welcomed { stream, address, hello }, host) = (welcomed, &devices.0.host);
+    let (Welcomed { stream, address, hello, said }, host) = (welcomed, &devices.0.host);
     devices.update(device, &hello, Some(address.clone())).await;
     let connection = connection(&stream, devices.0.registry.id() < Some(device.id()));
     let connection = connection.map_err(|error| error.to_string())?;
     let link = host.streams.connect(stream, device.granted(&host.authenticator)?).await;
+    if let Some(said) = &said {
+        device.check_still_shared(said)?;
+    }
     let link = link.map_err(|error| error.to_string())?.with_device(device.id().to_string());
     let channel = older::keep_channel(devices.clone(), Arc::clone(device), address.clone());
     let polls = older::keep_polling(devices.clone(), Arc::clone(device), address);
@@ -197,13 +203,14 @@ async fn greet(
     let port = devices.port().await?;
     let unreachable = |error: io::Error| PairError::Unreachable(error.to_string());
     let (mut stream, address) = find(port.key(), id, &addresses).await.map_err(unreachable)?;
+    let own = purpose(devices.hello(port, id));
     let exchange = async {
-        hello::send(&mut stream, &purpose(devices.hello(port, id))).await?;
+        hello::send(&mut stream, &own).await?;
         hello::receive(&mut stream, hello::MAX_HELLO).await
     };
     let reply =
         in_time(NEXT_SIGN_WITHIN, exchange).await.map_err(|error| unreachable(at(&address, &error)))?;
-    Ok(Welcomed { stream, address, hello: welcome(reply)? })
+    Ok(Welcomed { stream, address, hello: welcome(reply)?, said: own.sharing })
 }
 
 /// Races the addresses. Only a handshake with the right key counts as a success.
