@@ -1,18 +1,22 @@
-//! [`Binding`]: ties a view, a status and an undo manager to whichever document has a name.
+//! [`Binding`]: ties a view, a status, presence and an undo manager to whichever document has a name.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crdt::Doc;
-use crdt::doc::{MapMut, Rule, Shape, Subscription, UndoManager};
+use crdt::doc::{AnyDoc, MapMut, Rule, Shape, Subscription, UndoManager};
 use crdt::sync::{DocId, OpenError};
 use sync_daemon_engine::internal::documents::doc_status::DocStatus;
+use sync_daemon_engine::internal::documents::presence::Presences;
 use sync_daemon_engine::internal::documents::{Documents, Written};
+use sync_daemon_engine::internal::lane::driver::Driver;
 use sync_daemon_store::internal::error::PeerError;
 use tokio::sync::{Notify, watch};
 
 use crate::error::HandleError;
 use crate::options::{Content, OpenOptions};
-use crate::view::{View, lock};
+use crate::signal::{Signal, lock};
+use crate::view::View;
 
 #[derive(Debug)]
 pub(crate) struct Binding<T> {
@@ -21,9 +25,14 @@ pub(crate) struct Binding<T> {
     name: DocId,
     options: Arc<OpenOptions<T>>,
     view: Arc<View<T>>,
-    status: watch::Sender<DocStatus>,
+    status: Signal<DocStatus>,
+    /// The values of the other peers.
+    presences: Signal<Presences>,
+    /// Whether the app has set a presence through its handle.
+    is_present: AtomicBool,
+    bound: Arc<Mutex<Option<Arc<Bound>>>>,
     /// Locked while binding, so that each document is bound once.
-    bound: tokio::sync::Mutex<Option<Arc<Bound>>>,
+    binding_turn: tokio::sync::Mutex<()>,
     /// Asks for the initial content to be written again, which withdraws it where others have content of their own.
     initial_conflict: Arc<Notify>,
 }
@@ -42,8 +51,11 @@ impl<T: Content> Binding<T> {
             name: name.clone(),
             view: Arc::new(View::new(options.hides_all_unfit())),
             options: Arc::new(options),
-            status: watch::Sender::new(documents.first_status(name).await),
-            bound: tokio::sync::Mutex::new(None),
+            status: Signal::new(documents.first_status(name).await),
+            presences: Signal::new(Vec::new()),
+            is_present: AtomicBool::new(false),
+            bound: Arc::default(),
+            binding_turn: tokio::sync::Mutex::new(()),
             initial_conflict: Arc::default(),
         }
     }
@@ -57,7 +69,19 @@ impl<T: Content> Binding<T> {
     }
 
     pub(crate) fn status(&self) -> watch::Receiver<DocStatus> {
-        self.status.subscribe()
+        self.status.watch()
+    }
+
+    pub(crate) fn presences(&self) -> watch::Receiver<Presences> {
+        self.presences.watch()
+    }
+
+    pub(crate) fn documents(&self) -> &Documents {
+        &self.documents
+    }
+
+    pub(crate) fn options(&self) -> &OpenOptions<T> {
+        &self.options
     }
 
     /// Edits the document that has the name. When this returns, the view and the status reflect the edit.
@@ -82,26 +106,73 @@ impl<T: Content> Binding<T> {
             };
             let result = attempt.await;
             // A shutdown just now must not turn an edit that was made into an error.
-            let is_reused = self.documents.publish_status(&id, &self.status).await.unwrap_or(false);
+            let is_reused = match self.status.sender() {
+                Some(status) => self.documents.publish_status(&id, &status).await.unwrap_or(false),
+                None => false,
+            };
             if !is_reused || !result.as_ref().is_err_and(is_deletion) {
                 return result;
             }
         }
     }
 
-    /// Runs `write` in a transaction, with the stored path and the shape of the part that the app sees at `path`.
-    pub(crate) async fn write_at<R: Send + 'static>(
+    /// Like [`edit`](Self::edit), on the caller's thread. It edits the document that the view shows, or none.
+    pub(crate) fn edit_now<R>(
         &self,
-        path: &str,
-        write: impl FnOnce(&mut MapMut<'_>, &str, &Shape) -> Result<R, HandleError> + Send + 'static,
+        edit: impl FnOnce(&mut Doc, &mut UndoManager, u64) -> R,
     ) -> Result<R, HandleError> {
-        let (view, options, path) = (Arc::clone(&self.view), Arc::clone(&self.options), path.to_owned());
-        let edit = move |doc: &mut Doc, _: &mut UndoManager, now| {
-            // Only here is the view certain to show the document that is being edited.
-            let path = view.stored_path(&path);
-            doc.transact(now, |tx| write(tx, &path, &options.shape_at(&path)))
+        let bound = self.bound().ok_or_else(deleted)?;
+        let run = |doc: &mut Doc, now| edit(doc, &mut lock(&bound.undo), now);
+        let edited = self.documents.edit_now(&bound.id, self.status.sender().as_ref(), run);
+        edited.map_err(HandleError::of_direct_call)
+    }
+
+    /// The same for a closure that writes no events, which therefore works on a document that may not be changed.
+    pub(crate) fn read_now<R>(
+        &self,
+        read: impl FnOnce(&mut Doc, &mut UndoManager) -> R,
+    ) -> Result<R, HandleError> {
+        let bound = self.bound().ok_or_else(deleted)?;
+        let run = |doc: &mut Doc| read(doc, &mut lock(&bound.undo));
+        self.documents.read_now(&bound.id, run).map_err(HandleError::of_direct_call)
+    }
+
+    /// Runs `write` in a transaction, with the stored path and the shape of the part that the app sees at `path`. Only inside an
+    /// edit is the view certain to show the document that is being edited.
+    pub(crate) fn write_at<R>(
+        &self,
+        doc: &mut Doc,
+        now: u64,
+        path: &str,
+        write: impl FnOnce(&mut MapMut<'_>, &str, &Shape) -> R,
+    ) -> R {
+        let path = self.view.stored_path(path);
+        doc.transact(now, |tx| write(tx, &path, &self.options.shape_at(&path)))
+    }
+
+    pub(crate) fn set_presence(&self, value: Option<Vec<u8>>) -> Result<(), HandleError> {
+        let id = self.bound().map_or_else(|| self.name.clone(), |bound| bound.id.clone());
+        let is_present = value.is_some();
+        self.documents.set_presence_now(&id, value).map_err(HandleError::of_direct_call)?;
+        self.is_present.store(is_present, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Ends the presence, and takes away the undo log, which would keep the document in memory.
+    pub(crate) async fn release(&self) {
+        let Some(bound) = lock(&self.bound).take() else { return };
+        let id = bound.id.clone();
+        let is_present = self.is_present.load(Ordering::Relaxed);
+        let release = move |driver: &mut Driver, now| {
+            if is_present {
+                driver.node.set_presence(now, &bound.id, None);
+            }
+            if let Some(doc) = driver.node.doc_mut(&bound.id).and_then(AnyDoc::as_doc_mut) {
+                lock(&bound.undo).pause(doc);
+            }
         };
-        self.edit(edit).await?
+        // A client that has stopped has nothing left to release.
+        let _ = self.documents.with_doc(&id, release).await;
     }
 
     /// Brings the initial content, the view and the status up to date. A deletion shows only in the status.
@@ -114,14 +185,20 @@ impl<T: Content> Binding<T> {
         }
     }
 
-    /// Follows the name until the client stops.
-    pub(crate) async fn keep_following(self: Arc<Self>) -> Result<(), PeerError> {
-        let failures = self.documents.keep_publishing_failures(&self.status);
-        tokio::join!(self.follow_name(), failures).0
+    /// Follows the name until the client stops. However this ends, the watchers end with it.
+    pub(crate) fn keep_following(self: Arc<Self>) -> impl Future<Output = ()> {
+        let following = Following(self);
+        async move {
+            let binding = &following.0;
+            let Some(status) = binding.status.sender() else { return };
+            let failures = binding.documents.keep_publishing_failures(&status);
+            // Either fails only because the client has stopped.
+            let _ = tokio::try_join!(binding.follow_name(&status), failures);
+        }
     }
 
-    async fn follow_name(&self) -> Result<(), PeerError> {
-        loop {
+    async fn follow_name(&self, status: &watch::Sender<DocStatus>) -> Result<(), PeerError> {
+        while let Some(presences) = self.presences.sender() {
             let id = self.documents.resolve(&self.name).await?;
             match self.refresh().await {
                 Ok(()) | Err(HandleError::Peer(PeerError::Stopped)) => {}
@@ -129,24 +206,34 @@ impl<T: Content> Binding<T> {
             }
             tokio::select! {
                 biased; // deterministic, so that simulations are reproducible
-                reused = self.documents.keep_publishing_status(&id, &self.status) => reused?,
+                reused = self.documents.keep_publishing_status(&id, status) => reused?,
+                stopped = self.documents.keep_publishing_presence(&id, presences) => stopped?,
                 () = self.initial_conflict.notified() => {}
             }
         }
+        Ok(())
     }
 
     /// Keeps the view from passing off an earlier document as one that cannot be opened.
     async fn report_if_unbound(&self, id: &DocId, error: HandleError) {
-        let bound = self.bound.lock().await;
-        if bound.as_ref().is_none_or(|bound| bound.id.generation() < id.generation()) {
+        let _turn = self.binding_turn.lock().await;
+        if self.bound().is_none_or(|bound| bound.id.generation() < id.generation()) {
             self.view.replace(Err(error.to_string()));
         }
     }
 
+    pub(crate) fn generation(&self) -> u64 {
+        self.bound().map_or(0, |bound| bound.id.generation().into())
+    }
+
+    fn bound(&self) -> Option<Arc<Bound>> {
+        lock(&self.bound).clone()
+    }
+
     async fn bind(&self, id: &DocId) -> Result<Arc<Bound>, HandleError> {
-        let mut current = self.bound.lock().await;
-        if let Some(bound) = current.as_ref().filter(|bound| bound.id == *id) {
-            return Ok(Arc::clone(bound));
+        let _turn = self.binding_turn.lock().await;
+        if let Some(bound) = self.bound().filter(|bound| bound.id == *id) {
+            return Ok(bound);
         }
         // Without its subscription, a successor would seem to be a document that no daemon carries.
         self.documents.follow(&self.name).await?;
@@ -154,13 +241,12 @@ impl<T: Content> Binding<T> {
         let options = Arc::clone(&self.options);
         let initialized = self.documents.edit(id, move |doc, _| options.initialize(doc)).await?;
         initialized.into_value()?;
-        let bound = Arc::new(self.subscribe(id).await?);
-        *current = Some(Arc::clone(&bound));
-        Ok(bound)
+        Ok(self.subscribe(id).await?)
     }
 
-    async fn subscribe(&self, doc: &DocId) -> Result<Bound, PeerError> {
+    async fn subscribe(&self, doc: &DocId) -> Result<Arc<Bound>, PeerError> {
         let id = doc.clone();
+        let current = Arc::clone(&self.bound);
         let view = Arc::clone(&self.view);
         let options = Arc::clone(&self.options);
         let initial_conflict = Arc::clone(&self.initial_conflict);
@@ -172,9 +258,34 @@ impl<T: Content> Binding<T> {
                     initial_conflict.notify_one();
                 }
             });
-            Bound { id, undo: Mutex::new(options.start_undo(doc)), _subscription: subscription }
+            // A window that sees the new content must be able to edit it, so both change in one turn.
+            let bound = Arc::new(Bound {
+                id,
+                undo: Mutex::new(options.start_undo(doc)),
+                _subscription: subscription,
+            });
+            *lock(&current) = Some(Arc::clone(&bound));
+            bound
         };
         self.documents.edit(doc, subscribe).await.map(Written::into_value)
+    }
+}
+
+/// Ends the watchers of a binding when it is dropped.
+struct Following<T: Content>(Arc<Binding<T>>);
+
+impl<T: Content> Drop for Following<T> {
+    fn drop(&mut self) {
+        let Binding { view, status, presences, .. } = &*self.0;
+        if let Some(status) = status.sender() {
+            DocStatus::publish_stop(&status);
+        }
+        if !presences.watch().borrow().is_empty() {
+            presences.send(Vec::new());
+        }
+        view.close();
+        status.close();
+        presences.close();
     }
 }
 

@@ -1,18 +1,42 @@
-//! [`Handle`]: an open document, as a struct of the app.
+//! [`Handle`]: an open document, as a struct of the app. This file has its reads, its status and its life cycle.
+//!
+//! | module | calls |
+//! |---|---|
+//! | [`edits`] | the edits that are awaited |
+//! | [`immediate`] | the same edits, made at once on the caller's thread |
+//! | [`undo`] | what an edit menu needs |
+//! | [`fields`] | opening text fields |
+//! | [`presence`] | who else has the document open |
+//! | [`files`] | attachments |
+//! | [`listener`] | a callback for toolkits without an executor |
+
+mod edits;
+mod fields;
+mod files;
+mod immediate;
+mod listener;
+mod presence;
+mod undo;
 
 use std::any::Any;
+use std::fmt;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use crdt::Doc;
-use crdt::doc::{Overlap, Trashed, Unfit};
+use crdt::doc::{Unfit, Value};
 use crdt::sync::{DocId, Interest};
 use sync_daemon_engine::internal::documents::doc_status::DocStatus;
 use sync_daemon_engine::internal::engine::Engine;
+use sync_daemon_store::internal::error::PeerError;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
+pub use self::files::AttachmentRef;
+pub use self::immediate::Immediate;
+pub use self::listener::Listener;
+use self::undo::Recording;
 use crate::binding::{Binding, deleted};
-use crate::error::{Abort, HandleError};
+use crate::error::HandleError;
 use crate::options::{Content, OpenOptions};
 
 /// An open document, from [`Client::open`](crate::Client::open). It keeps the client running.
@@ -20,15 +44,43 @@ use crate::options::{Content, OpenOptions};
 /// Cloning it is cheap. Opening the document again returns a clone, with the first options and one undo history.
 /// If the name is reused after a deletion, the handle goes on with the new document, and an empty undo history.
 ///
-/// Closures run on the client's own tasks, so they should not block.
+/// The closures of the calls that are awaited run on the client's own tasks. A window edits through [`now`](Self::now) and
+/// [`field`](Self::field) instead, which work on its thread. No closure should block.
+///
+/// The examples use this note:
+///
+/// ```
+/// use crdt::doc::Shape;
+/// use sync_daemon_client::{AttachmentRef, Client, ClientConfig, OpenOptions};
+///
+/// #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// struct Note { title: String, body: String, items: Vec<Item>, photo: Option<AttachmentRef> }
+///
+/// #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// struct Item { id: String, text: String }
+///
+/// # pollster::block_on(async {
+/// # let mut config = ClientConfig::new("app", "", Default::default());
+/// # config.daemons.clear();
+/// # let client = Client::start(config).await?;
+/// let shape = Shape::new().text("/body").text("/items/*/text");
+/// let note = client.open(&"notes/a".parse()?, OpenOptions::new(Note::default()).shape(shape)).await?;
+/// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+/// ```
 #[derive(Debug)]
-pub struct Handle<T>(Arc<Shared<T>>);
+pub struct Handle<T> {
+    shared: Arc<Shared<T>>,
+    recording: Recording,
+}
 
-#[derive(Debug)]
+/// What happens to a binding after its last handle.
+pub(crate) type OnDrop<T> = Box<dyn FnOnce(Arc<Binding<T>>) + Send + Sync>;
+
 struct Shared<T> {
     engine: Arc<Engine>,
     binding: Arc<Binding<T>>,
     follower: AbortHandle,
+    on_drop: Option<OnDrop<T>>,
 }
 
 impl<T: Content> Handle<T> {
@@ -36,158 +88,156 @@ impl<T: Content> Handle<T> {
         engine: Arc<Engine>,
         name: &DocId,
         options: OpenOptions<T>,
+        on_drop: OnDrop<T>,
     ) -> Result<Self, HandleError> {
         options.check()?;
         let documents = engine.documents_by_name();
         documents.subscribe(Interest::one(name.clone())).await?;
         let binding = Arc::new(Binding::new(documents, name, options).await);
         binding.refresh().await?;
-        let follower = tokio::spawn(Arc::clone(&binding).keep_following());
-        Ok(Handle(Arc::new(Shared { engine, binding, follower: follower.abort_handle() })))
+        let follower = documents.spawn(Arc::clone(&binding).keep_following());
+        Ok(Handle::of(Arc::new(Shared { engine, binding, follower, on_drop: Some(on_drop) })))
+    }
+
+    fn of(shared: Arc<Shared<T>>) -> Self {
+        Handle { shared, recording: Recording::On }
     }
 
     pub(crate) fn downgrade(&self) -> Weak<dyn Any + Send + Sync> {
-        Arc::<Shared<T>>::downgrade(&self.0)
+        Arc::<Shared<T>>::downgrade(&self.shared)
     }
 
     pub(crate) fn downcast(shared: Arc<dyn Any + Send + Sync>) -> Option<Self> {
-        shared.downcast().ok().map(Handle)
+        shared.downcast().ok().map(Handle::of)
+    }
+
+    fn binding(&self) -> &Arc<Binding<T>> {
+        &self.shared.binding
     }
 
     /// The content, with every update that has returned. After a deletion, it is the last content.
     ///
     /// Any thread can call this. The first call after a change builds the whole `T`, and later ones share it. A field
-    /// that is stored under both its name and a serde alias is read by its name, unlike in [`Doc::hydrate`].
+    /// that is stored under both its name and a serde alias is read by its name, unlike in [`Doc::hydrate`](crdt::Doc::hydrate).
     ///
     /// Records that do not fit the type, such as those of a later release, are [hidden](Self::hidden). Updates keep them, and
     /// the indices in paths do not count them.
     ///
     /// # Errors
     /// [`HandleError::Value`] for as long as the rest does not read as a `T`; [`HandleError::Unreadable`].
+    ///
+    /// ```
+    #[doc = include_str!("doctest.txt")]
+    /// note.update(|note| Ok(note.title = "Trip".into())).await?;
+    /// assert_eq!(note.get()?.title, "Trip");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn get(&self) -> Result<Arc<T>, HandleError> {
-        self.0.binding.view().get()
+        self.binding().view().get()
     }
 
     /// Like [`get`](Self::get), but reads only the part at a JSON pointer. `None` if there is no such part.
     ///
     /// # Errors
     /// Those of [`get`](Self::get).
+    ///
+    /// ```
+    #[doc = include_str!("doctest.txt")]
+    /// assert_eq!(note.get_at::<String>("/title")?.as_deref(), Some(""));
+    /// assert!(note.get_at::<Item>("/items/0")?.is_none());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn get_at<P: Content>(&self, path: &str) -> Result<Option<P>, HandleError> {
-        self.0.binding.view().get_at(path)
+        self.binding().view().get_at(path)
+    }
+
+    /// Calls `read` with the content as it is stored, for the bindings of other languages. Edits wait meanwhile.
+    #[doc(hidden)]
+    pub fn with_value<R>(&self, read: impl FnOnce(&Value) -> R) -> Result<R, HandleError> {
+        self.binding().view().with_value(read)
     }
 
     /// The parts that [`get`](Self::get) leaves out, by the rules of [`Value::hydrate_fitting`](crdt::doc::Value::hydrate_fitting).
     ///
     /// # Errors
     /// Those of [`get`](Self::get).
+    ///
+    /// ```
+    #[doc = include_str!("doctest.txt")]
+    /// // A later release has written an item without a text.
+    /// note.edit(|doc, now| doc.transact(now, |tx| tx.list("items").push_map().put("id", "poll"))).await?;
+    /// assert!(note.get()?.items.is_empty());
+    /// assert_eq!(note.hidden()?[0].path, "/items/0");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn hidden(&self) -> Result<Vec<Unfit>, HandleError> {
-        self.0.binding.view().hidden()
+        self.binding().view().hidden()
     }
 
-    /// A receiver whose `changed` returns when there is something new to [`get`](Self::get).
+    /// A receiver whose `changed` returns when there is something new to [`get`](Self::get). It fails once the client has
+    /// stopped, or the last handle was dropped.
+    ///
+    /// ```
+    #[doc = include_str!("doctest.txt")]
+    /// let mut changes = note.watch();
+    /// note.now().update(|note| Ok(note.title = "Trip".into()))?;
+    /// client.shutdown().await?;
+    /// while changes.changed().await.is_ok() {
+    ///     assert_eq!(note.get()?.title, "Trip");
+    /// }
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn watch(&self) -> watch::Receiver<()> {
-        self.0.binding.view().watch()
+        self.binding().view().watch()
     }
 
     /// Where the document's edits are now.
+    ///
+    /// ```
+    #[doc = include_str!("doctest.txt")]
+    /// note.now().update(|note| Ok(note.title = "Trip".into()))?;
+    /// assert!(note.status().is_unsent());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn status(&self) -> DocStatus {
         self.watch_status().borrow().clone()
     }
 
-    /// A receiver that always has the latest status. Borrow from it only briefly, because the client waits meanwhile.
+    /// A receiver that always has the latest status, and ends like that of [`watch`](Self::watch). Borrow from it only briefly
+    /// and make no edit meanwhile, because the client waits for the borrow to end.
+    ///
+    /// ```
+    #[doc = include_str!("doctest.txt")]
+    /// note.now().update(|note| Ok(note.title = "Trip".into()))?;
+    /// note.watch_status().wait_for(DocStatus::is_stored).await?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub fn watch_status(&self) -> watch::Receiver<DocStatus> {
-        self.0.binding.status()
+        self.binding().status()
     }
 
-    /// Lets `change` edit the content, and writes the difference. The cost grows with the document.
+    /// Waits until the edits so far are in the data directory.
     ///
     /// # Errors
-    /// [`HandleError::Aborted`] if `change` fails; see [`HandleError`] for the others. Nothing is written.
-    pub async fn update<R: Send + 'static>(
-        &self,
-        change: impl FnOnce(&mut T) -> Result<R, Abort> + Send + 'static,
-    ) -> Result<R, HandleError> {
-        self.update_at::<T, R>("", change).await
-    }
-
-    /// Like [`update`](Self::update), but reads and compares only the part at a JSON pointer. A list index means the
-    /// element that is there when `change` runs, so check its id if others may have moved it.
+    /// [`PeerError::NoStore`] without a data directory; [`PeerError::Store`] if the disk is full or has failed.
     ///
-    /// # Errors
-    /// Those of [`update`](Self::update). If the path leads into a record that is gone, the error has the kind `NotFound`,
-    /// unless the part alone makes a readable record.
-    pub async fn update_at<P: Content, R: Send + 'static>(
-        &self,
-        path: &str,
-        change: impl FnOnce(&mut P) -> Result<R, Abort> + Send + 'static,
-    ) -> Result<R, HandleError> {
-        let change = move |part: &mut P| change(part).map_err(HandleError::Aborted);
-        self.0.binding.write_at(path, move |map, path, shape| map.try_update_with(path, shape, change)).await
-    }
-
-    /// Saves a form: writes what has changed between `base`, which [`get`](Self::get) returned when the form was opened,
-    /// and `edited`. The edits that have arrived since then stay. Returns the parts that both sides have changed.
-    ///
-    /// # Errors
-    /// Those of [`MapMut::update_from`](crdt::doc::MapMut::update_from) and of [`edit`](Self::edit). Nothing is written.
-    pub async fn update_from(&self, base: impl Into<Arc<T>>, edited: T) -> Result<Vec<Overlap>, HandleError> {
-        self.update_from_at("", base, edited).await
-    }
-
-    /// Like [`update_from`](Self::update_from), for the part at a JSON pointer. The paths of the overlaps start there.
-    ///
-    /// # Errors
-    /// Those of [`update_from`](Self::update_from).
-    pub async fn update_from_at<P: Content>(
-        &self,
-        path: &str,
-        base: impl Into<Arc<P>>,
-        edited: P,
-    ) -> Result<Vec<Overlap>, HandleError> {
-        let base = base.into();
-        self.0
-            .binding
-            .write_at(path, move |map, path, shape| Ok(map.update_from(path, shape, &*base, &edited)?))
-            .await
-    }
-
-    /// Undoes this device's last step, and returns whether there was one.
-    ///
-    /// # Errors
-    /// Those of [`edit`](Self::edit).
-    pub async fn undo(&self) -> Result<bool, HandleError> {
-        self.0.binding.edit(|doc, undo, now| undo.undo(doc, now)).await
-    }
-
-    /// Redoes the last undone step, and returns whether there was one.
-    ///
-    /// # Errors
-    /// Those of [`edit`](Self::edit).
-    pub async fn redo(&self) -> Result<bool, HandleError> {
-        self.0.binding.edit(|doc, undo, now| undo.redo(doc, now)).await
-    }
-
-    /// The deleted records, the latest first. An update that writes one of them again restores it.
-    ///
-    /// # Errors
-    /// Those of [`edit`](Self::edit).
-    pub async fn trash(&self) -> Result<Vec<Trashed>, HandleError> {
-        self.edit(|doc, _| {
-            doc.load_trash();
-            doc.trash()
-        })
-        .await
-    }
-
-    /// Calls `edit` with the raw document and the time in milliseconds, as for rich text or to empty the trash.
-    ///
-    /// # Errors
-    /// Those of [`Documents::edit`](crate::Documents::edit).
-    pub async fn edit<R: Send + 'static>(
-        &self,
-        edit: impl FnOnce(&mut Doc, u64) -> R + Send + 'static,
-    ) -> Result<R, HandleError> {
-        self.0.binding.edit(move |doc, _, now| edit(doc, now)).await
+    /// ```
+    #[doc = include_str!("doctest.txt")]
+    /// note.now().update(|note| Ok(note.title = "Trip".into()))?;
+    /// note.wait_stored().await?;
+    /// assert!(note.status().is_stored());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub async fn wait_stored(&self) -> Result<(), HandleError> {
+        let binding = self.binding();
+        let documents = binding.documents();
+        if !documents.store().exists() {
+            return Err(PeerError::NoStore.into());
+        }
+        let id = documents.resolve(binding.name()).await?;
+        let version = documents.version(&id).await?;
+        documents.wait_saved(&id, &version, Duration::MAX).await?;
+        binding.refresh().await
     }
 
     /// Waits until the handle has caught up with a daemon, and that has the edits so far on its disk. Offline, it
@@ -195,9 +245,17 @@ impl<T: Content> Handle<T> {
     ///
     /// # Errors
     /// Those of [`Documents::wait_durable`](crate::Documents::wait_durable). It also fails if the document is deleted.
+    ///
+    /// ```no_run
+    #[doc = include_str!("doctest.txt")]
+    /// note.update(|note| Ok(note.title = "Trip".into())).await?;
+    /// note.wait_synced().await?;
+    /// assert!(note.status().is_synced());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
     pub async fn wait_synced(&self) -> Result<(), HandleError> {
-        let binding = &self.0.binding;
-        let documents = self.0.engine.documents_by_name();
+        let binding = self.binding();
+        let documents = self.shared.engine.documents_by_name();
         documents.wait_synced(binding.name()).await?;
         binding.refresh().await?;
         if self.status().is_unsent() {
@@ -211,12 +269,21 @@ impl<T: Content> Handle<T> {
 
 impl<T> Clone for Handle<T> {
     fn clone(&self) -> Self {
-        Handle(Arc::clone(&self.0))
+        Handle { shared: Arc::clone(&self.shared), recording: self.recording }
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Shared<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.binding.fmt(f)
     }
 }
 
 impl<T> Drop for Shared<T> {
     fn drop(&mut self) {
         self.follower.abort();
+        if let Some(on_drop) = self.on_drop.take() {
+            on_drop(Arc::clone(&self.binding));
+        }
     }
 }

@@ -23,7 +23,7 @@ pub trait OpenAs {
     fn open_in<'a>(
         self,
         engine: &'a Arc<Engine>,
-        handles: &'a OpenHandles,
+        handles: &'a Arc<OpenHandles>,
         doc: &'a DocId,
     ) -> Opening<'a, Self::Output>;
 }
@@ -34,7 +34,7 @@ impl<T: Content> OpenAs for OpenOptions<T> {
     fn open_in<'a>(
         self,
         engine: &'a Arc<Engine>,
-        handles: &'a OpenHandles,
+        handles: &'a Arc<OpenHandles>,
         doc: &'a DocId,
     ) -> Opening<'a, Self::Output> {
         Box::pin(handles.open(engine, doc, self))
@@ -47,7 +47,7 @@ impl OpenAs for Kind {
     fn open_in<'a>(
         self,
         engine: &'a Arc<Engine>,
-        _: &'a OpenHandles,
+        _: &'a Arc<OpenHandles>,
         doc: &'a DocId,
     ) -> Opening<'a, Self::Output> {
         Box::pin(engine.documents_by_name().open(doc, self))

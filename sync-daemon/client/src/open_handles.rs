@@ -8,6 +8,7 @@ use crdt::sync::DocId;
 use sync_daemon_engine::internal::engine::Engine;
 use tokio::sync::Mutex;
 
+use crate::binding::Binding;
 use crate::error::HandleError;
 use crate::handle::Handle;
 use crate::options::{Content, OpenOptions};
@@ -18,7 +19,7 @@ pub struct OpenHandles(Mutex<BTreeMap<DocId, Weak<dyn Any + Send + Sync>>>);
 
 impl OpenHandles {
     pub(crate) async fn open<T: Content>(
-        &self,
+        self: &Arc<Self>,
         engine: &Arc<Engine>,
         name: &DocId,
         options: OpenOptions<T>,
@@ -27,10 +28,22 @@ impl OpenHandles {
         if let Some(open) = handles.get(name).and_then(Weak::upgrade) {
             return Handle::downcast(open).ok_or(HandleError::OpenAsOtherType);
         }
-        let handle = Handle::open(Arc::clone(engine), name, options).await?;
-        handles.retain(|_, open| open.strong_count() > 0);
+        let all = Arc::clone(self);
+        let on_drop = move |binding: Arc<Binding<T>>| {
+            binding.documents().clone().spawn(async move { all.release(&binding).await });
+        };
+        let handle = Handle::open(Arc::clone(engine), name, options, Box::new(on_drop)).await?;
         handles.insert(name.clone(), handle.downgrade());
         Ok(handle)
+    }
+
+    /// Lets a document leave memory after its last handle, unless a new handle has taken over its undo log meanwhile.
+    async fn release<T: Content>(&self, binding: &Binding<T>) {
+        let mut handles = self.0.lock().await;
+        if handles.get(binding.name()).is_none_or(|open| open.strong_count() == 0) {
+            handles.remove(binding.name());
+            binding.release().await;
+        }
     }
 
     pub(crate) async fn has(&self, name: &DocId) -> bool {

@@ -19,8 +19,10 @@ pub struct OpenOptions<T> {
 }
 
 impl<T: Content> OpenOptions<T> {
-    /// Options with this [initial content](Doc::initialize), which should be the same on all devices, and a
-    /// [declared](Shape::declared) shape without rules.
+    /// Options with this [initial content](Doc::initialize), and a [declared](Shape::declared) shape without rules.
+    ///
+    /// The content must be the same on all devices. To start one document with content of its own, use
+    /// [`Client::create`](crate::Client::create).
     pub fn new(initial: T) -> Self {
         OpenOptions { initial, shape: Shape::new().declared(), undo: UndoOptions::default() }
     }
@@ -45,6 +47,10 @@ impl<T: Content> OpenOptions<T> {
 
     pub(crate) fn shape_at(&self, path: &str) -> Shape {
         self.shape.at(path).hide_unfit().within::<T>()
+    }
+
+    pub(crate) fn is_text(&self, path: &str) -> bool {
+        self.shape.is_text(path)
     }
 
     pub(crate) fn hides_all_unfit(&self) -> bool {

@@ -1,18 +1,19 @@
 //! [`View`]: a copy of a document's content that any thread can read.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use crdt::doc::{Patch, Unfit, Value, ValueError};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use crate::error::HandleError;
+use crate::signal::{Signal, lock};
 
 /// Patches keep it up to date, and only a reader builds the app's type, so an edit costs no more than what it changes.
 #[derive(Debug)]
 pub(crate) struct View<T> {
     state: Mutex<State<T>>,
-    changes: watch::Sender<()>,
+    changes: Signal<()>,
     /// Whether the app's shape has asked for that by name.
     hides_all_unfit: bool,
 }
@@ -68,7 +69,7 @@ impl<T: DeserializeOwned> View<T> {
         // Only a deleted document is opened without content.
         let value = Err("it was deleted".to_owned());
         let state = State { value, hydrated: None, is_outdated: false, has_hidden: false };
-        View { state: Mutex::new(state), changes: watch::Sender::new(()), hides_all_unfit }
+        View { state: Mutex::new(state), changes: Signal::new(()), hides_all_unfit }
     }
 
     pub(crate) fn get(&self) -> Result<Arc<T>, HandleError> {
@@ -98,14 +99,23 @@ impl<T: DeserializeOwned> View<T> {
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
-        self.changes.subscribe()
+        self.changes.watch()
+    }
+
+    pub(crate) fn close(&self) {
+        self.changes.close();
+    }
+
+    /// Calls `read` with the content as it is stored.
+    pub(crate) fn with_value<R>(&self, read: impl FnOnce(&Value) -> R) -> Result<R, HandleError> {
+        lock(&self.state).value().map(read)
     }
 
     pub(crate) fn replace(&self, value: Result<Value, String>) {
         let mut state = lock(&self.state);
         state.value = value;
         state.is_outdated = true;
-        self.changes.send_replace(());
+        self.changes.send(());
     }
 
     pub(crate) fn apply(&self, patches: &[Patch]) {
@@ -117,7 +127,7 @@ impl<T: DeserializeOwned> View<T> {
             }
         }
         state.is_outdated = true;
-        self.changes.send_replace(());
+        self.changes.send(());
     }
 }
 
@@ -147,9 +157,4 @@ fn counting_hidden(path: &str, value: &Value, hidden: &[Unfit]) -> String {
 fn is_number_among_records(part: &Unfit, value: &Value) -> bool {
     let list = part.path.rsplit_once('/').and_then(|(parent, _)| value.pointer(parent)?.as_list());
     list.is_some() && part.value.as_f64().is_some() && part.reason.to_string().contains("expected struct")
-}
-
-/// A panic in the app's code must not make the handle unusable.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

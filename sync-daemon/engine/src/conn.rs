@@ -261,6 +261,7 @@ pub fn serve(
                 }
                 reason
             }
+            () = wire.until_abandoned() => wire.meter().end(),
             never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
             never = lanes.neighbours().attend(link, &wire, channel) => match never {},
         };

@@ -27,7 +27,7 @@ use crate::access::{AccessToken, Granted};
 use crate::conn::{self, Pipe, Reader};
 use crate::net::address::Target;
 use crate::net::pulse::Pulse;
-use crate::net::tls;
+use crate::net::tls::Authorities;
 use crate::wire::{Wire, Writer};
 pub use proxy::Proxy;
 
@@ -86,6 +86,7 @@ pub(crate) type Upgraded = (WebSocketStream<Pipe>, HeaderMap);
 #[derive(Clone, Debug)]
 struct State {
     credentials: Credentials,
+    authorities: Authorities,
     /// Loaded for the first target that needs it, because reading the system's authorities is slow.
     tls: Option<Arc<ClientConfig>>,
     /// The addresses that accepted a connection but have not answered on it, oldest first. They are tried last.
@@ -95,10 +96,21 @@ struct State {
 impl Dialer {
     /// A dialer for any target. It fails now if it could not be used for these.
     pub fn new(credentials: &Credentials, targets: &[Target]) -> Result<Self, StartError> {
-        let state = State { credentials: credentials.clone(), tls: None, suspects: VecDeque::new() };
+        let state = State {
+            credentials: credentials.clone(),
+            authorities: Authorities::default(),
+            tls: None,
+            suspects: VecDeque::new(),
+        };
         let dialer = Dialer { state: Arc::new(Mutex::new(state)), route: Route::Usual, pulse: None };
         targets.iter().try_for_each(|target| dialer.prepare(target))?;
         Ok(dialer)
+    }
+
+    /// The same dialer, which also trusts these authorities. It must not have been used yet.
+    pub(crate) fn trusting(self, authorities: Authorities) -> Self {
+        self.state().authorities = authorities;
+        self
     }
 
     /// The same dialer, which uses no proxy.
@@ -134,7 +146,7 @@ impl Dialer {
         let mut state = self.state();
         let config = match state.tls.take() {
             Some(config) => config,
-            None => Arc::new(tls::client_config(state.credentials.authority.as_deref())?),
+            None => Arc::new(state.authorities.client_config(state.credentials.authority.as_deref())?),
         };
         Ok(Arc::clone(state.tls.insert(config)).into())
     }

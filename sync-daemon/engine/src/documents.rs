@@ -2,6 +2,7 @@
 //!
 //! Most methods send a closure to the driver of the document's lane, and wait for its result.
 
+mod direct;
 pub mod doc_status;
 mod dropped;
 mod edit;
@@ -11,12 +12,13 @@ pub mod listing;
 pub mod loading;
 mod names;
 pub mod prefixes;
+pub mod presence;
 mod reuse;
 mod rights;
 pub mod typed;
 mod wait;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crdt::doc::{AnyDoc, Patch, Rebase};
 use crdt::sync::{Config, DocId, Interest, Kind, Millis, OpenError, Role};
@@ -31,7 +33,7 @@ use self::names::Addressing;
 use crate::authors::{self, Author};
 use crate::dropped::DroppedCopies;
 use crate::event::{Event, Events};
-use crate::lane::driver::Driver;
+use crate::lane::driver::{Driver, SharedDriver};
 use crate::lane::names::Names;
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
@@ -56,6 +58,7 @@ pub(crate) struct Parts {
     pub(crate) cluster_size: Option<usize>,
     pub(crate) is_read_only: bool,
     pub(crate) lanes: Lanes,
+    pub(crate) drivers: Vec<Weak<SharedDriver>>,
     pub(crate) store: StoreHandle,
     pub(crate) dropped: Arc<DroppedCopies>,
     pub(crate) quotas: Quotas,
@@ -232,27 +235,6 @@ impl Documents {
             self.0.names.request_follow(name);
         }
         if all { Ok(()) } else { Err(PeerError::TooManyInterests) }
-    }
-
-    /// Sets this peer's presence in a document: ephemeral data of up to 128 KiB, such as a user's name and
-    /// cursor. `None` removes it.
-    ///
-    /// # Errors
-    /// [`PeerError::Stopped`].
-    pub async fn set_presence(&self, doc: &DocId, value: Option<Vec<u8>>) -> Result<(), PeerError> {
-        let doc = &self.find(doc).await?;
-        let id = doc.clone();
-        self.with(doc, move |driver, now| driver.node.set_presence(now, &id, value)).await
-    }
-
-    /// The presence of every peer in a document, including this one.
-    ///
-    /// # Errors
-    /// [`PeerError::Stopped`].
-    pub async fn presence(&self, doc: &DocId) -> Result<Vec<(ReplicaId, Vec<u8>)>, PeerError> {
-        let doc = &self.find(doc).await?;
-        let id = doc.clone();
-        self.with(doc, move |driver, _| driver.node.presence(&id)).await
     }
 
     /// Subscribes to this peer's [`Event`]s, from now on.

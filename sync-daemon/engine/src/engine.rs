@@ -12,6 +12,7 @@ use std::time::Duration;
 use crdt::Replicated;
 use crdt::sync::DocId;
 use futures_util::future::BoxFuture;
+use sync_daemon_store::internal::error::PeerError;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
@@ -148,6 +149,23 @@ impl Engine {
         if !has_store {
             self.peers.redial_unconnected();
         }
+        self.wait_delivered(limit).await;
+        while !events.is_empty() {
+            match events.try_recv() {
+                Ok(Event::Deleted { doc }) if !has_store => self.note_deleted_edits(&doc).await,
+                // Without a store, a document that the deletion has spared ends with the app.
+                Ok(Event::Refused { doc, .. })
+                    if !has_store && self.documents.has_deletion_conflict(&doc).await =>
+                {
+                    self.note_loss_to_deletion(&doc);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    async fn wait_delivered(&self, limit: Duration) {
+        let has_store = self.documents.store().exists();
         let is_waiting = |progress: Progress| {
             if has_store {
                 let is_reachable = self.peers.statuses().iter().any(|peer| peer.error.is_none());
@@ -162,18 +180,21 @@ impl Engine {
             }
         };
         _ = timeout(limit, wait).await;
-        while !events.is_empty() {
-            match events.try_recv() {
-                Ok(Event::Deleted { doc }) if !has_store => self.note_deleted_edits(&doc).await,
-                // Without a store, a document that the deletion has spared ends with the app.
-                Ok(Event::Refused { doc, .. })
-                    if !has_store && self.documents.has_deletion_conflict(&doc).await =>
-                {
-                    self.note_loss_to_deletion(&doc);
-                }
-                _ => {}
-            }
+    }
+
+    /// Saves an app's edits, gives a linked daemon at most `limit` to take them, and closes the links until the app
+    /// [resumes](Peers::resume). They are closed even if the store has failed.
+    pub async fn suspend(&self, limit: Duration) -> Result<(), PeerError> {
+        let resumptions = self.peers.resumptions();
+        let saved = self.documents.wait_all_saved().await;
+        if !self.peers.connected().is_empty() {
+            self.wait_delivered(limit).await;
         }
+        if self.peers.rest_unless_resumed(resumptions) {
+            _ = timeout(CLIENTS_CLOSE_WITHIN, self.sockets.until_none()).await;
+        }
+        // Edits and acknowledgements may have arrived meanwhile.
+        saved.and(self.documents.wait_all_saved().await)
     }
 
     /// Without a store, an app that is stopping cannot rescue its edits from a document that turns out to be deleted.
@@ -223,11 +244,9 @@ impl Drop for Engine {
         self.neighbours().stop_answering();
         // Connections and handles keep the lanes alive, and nothing else could stop them.
         for lane in self.documents.lanes().all() {
-            if let Err(mpsc::error::TrySendError::Full(stop)) = lane.try_send(Command::Stop)
-                && let Ok(runtime) = tokio::runtime::Handle::try_current()
-            {
+            if let Err(mpsc::error::TrySendError::Full(stop)) = lane.try_send(Command::Stop) {
                 let lane = lane.clone();
-                runtime.spawn(async move { lane.send(stop).await });
+                self.tasks.spawn(async move { _ = lane.send(stop).await });
             }
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crdt::sync::{DocId, LinkId, PeerInfo};
 use crdt::{ReplicaId, Span, VersionVector};
 use sync_daemon_store::internal::reserved;
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 /// How many events a receiver may fall behind before it misses some.
 const EVENT_BUFFER: usize = 4096;
@@ -146,6 +146,13 @@ impl Event {
     }
 }
 
+/// Why a daemon has refused the latest attempt to connect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TurnedAway {
+    pub(crate) reason: String,
+    pub(crate) needs_token: bool,
+}
+
 /// The senders of a peer's events. Apps know documents by their [names](DocId::name), and services by their ids.
 #[derive(Clone, Debug)]
 pub(crate) struct Events {
@@ -153,12 +160,15 @@ pub(crate) struct Events {
     by_name: broadcast::Sender<Event>,
     /// Only [`Event::Presence`], by id, for services that should not wake at each edit.
     presence: broadcast::Sender<Event>,
+    /// The latest refusal since the last connection, for handles, which should not wake at each edit either.
+    turned_away: watch::Sender<Option<TurnedAway>>,
 }
 
 impl Events {
     pub(crate) fn new() -> Self {
         let sender = || broadcast::Sender::new(EVENT_BUFFER);
-        Events { by_id: sender(), by_name: sender(), presence: broadcast::Sender::new(PRESENCE_BUFFER) }
+        let presence = broadcast::Sender::new(PRESENCE_BUFFER);
+        Events { by_id: sender(), by_name: sender(), presence, turned_away: watch::Sender::new(None) }
     }
 
     pub(crate) fn subscribe_by_id(&self) -> broadcast::Receiver<Event> {
@@ -173,10 +183,28 @@ impl Events {
         self.presence.subscribe()
     }
 
+    pub(crate) fn turned_away(&self) -> watch::Receiver<Option<TurnedAway>> {
+        self.turned_away.subscribe()
+    }
+
+    pub(crate) fn send_turned_away(&self, peer: String, refusal: TurnedAway) {
+        let reason = refusal.reason.clone();
+        self.turned_away.send_if_modified(|known| known.replace(refusal.clone()) != Some(refusal));
+        self.send(Event::TurnedAway { peer, reason });
+    }
+
+    /// Forgets the latest refusal, because a daemon has accepted this peer or will be shown another token.
+    pub(crate) fn clear_turned_away(&self) {
+        self.turned_away.send_if_modified(|known| known.take().is_some());
+    }
+
     /// Sends an event, unless it is about a part of an attachment.
     pub(crate) fn send(&self, mut event: Event) {
         if event.doc_mut().is_some_and(|doc| reserved::is_reserved(doc.as_str())) {
             return;
+        }
+        if matches!(event, Event::Connected { .. }) {
+            self.clear_turned_away();
         }
         // An error only means that there is no subscriber.
         if self.by_name.receiver_count() > 0 {

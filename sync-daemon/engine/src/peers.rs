@@ -19,13 +19,15 @@ use sync_daemon_store::internal::supervisor::Supervisor;
 use thiserror::Error;
 use tokio::sync::Mutex;
 
+use crate::access::AccessToken;
 use crate::access::identity::Identity;
 use crate::dial::{Credentials, Dialer};
 use crate::lane::Lanes;
 use crate::net::address::Target;
-use crate::net::tls;
+use crate::net::tls::{self, Authorities};
 use crate::status::{DeviceStatus, PeerStatus};
 pub(crate) use connection::Connector;
+use connection::Order;
 use dialed::Dialed;
 pub(crate) use handshake::Handshake;
 pub use mesh::Search;
@@ -118,12 +120,17 @@ impl Initial {
     pub(crate) fn load(
         addresses: &[String],
         credentials: &Credentials,
+        authorities: &Authorities,
         data_dir: Option<&Path>,
     ) -> Result<Self, StartError> {
         let configured = configured(addresses)?;
         let (saved, added) = SavedPeers::load(data_dir)?;
         let members = join(configured, added);
-        Ok(Initial { dialer: dialer_for(&members, credentials)?, members, saved })
+        let dialer = Dialer::new(credentials, &[])?.trusting(authorities.clone());
+        for member in &members {
+            dialer.prepare(&member.target)?;
+        }
+        Ok(Initial { dialer, members, saved })
     }
 }
 
@@ -156,6 +163,8 @@ struct Inner {
     dialed: Dialed,
     /// Changes take turns with this lock.
     saved: Mutex<SavedPeers>,
+    /// Locked while the app suspends or resumes, so that the later of the two counts.
+    resumptions: parking_lot::Mutex<u64>,
     lanes: Lanes,
     /// The lanes set this when a daemon other than a paired device links to this peer.
     has_met_daemon: Arc<AtomicBool>,
@@ -178,6 +187,7 @@ impl Peers {
             dialer,
             dialed,
             saved: Mutex::new(saved),
+            resumptions: parking_lot::Mutex::new(0),
             lanes,
             has_met_daemon,
             paired: OnceLock::new(),
@@ -228,6 +238,38 @@ impl Peers {
                 self.0.dialed.changed().await;
             }
         }
+    }
+
+    /// Uses another token from now on, and connects with it at once. Each old link stays until its successor is open.
+    pub fn use_token(&self, token: Option<AccessToken>) {
+        if self.dialer().token() == token {
+            return;
+        }
+        self.dialer().set_token(token);
+        self.0.dialed.connector().events.clear_turned_away();
+        self.0.dialed.order_all(Order::Connect);
+    }
+
+    /// How often the app has [resumed](Self::resume).
+    pub(crate) fn resumptions(&self) -> u64 {
+        *self.0.resumptions.lock()
+    }
+
+    /// Closes the links to the dialed peers and stops dialing, unless the app has resumed since it was asked for that count.
+    /// Returns whether it has closed them.
+    pub(crate) fn rest_unless_resumed(&self, resumptions: u64) -> bool {
+        let latest = self.0.resumptions.lock();
+        if *latest == resumptions {
+            self.0.dialed.order_all(Order::Rest);
+        }
+        *latest == resumptions
+    }
+
+    /// Gives up the links to the dialed peers, which may have died with a network, and dials at once.
+    pub fn resume(&self) {
+        let mut resumptions = self.0.resumptions.lock();
+        *resumptions += 1;
+        self.0.dialed.order_all(Order::Reconnect);
     }
 
     /// Dials each peer without a link at once, however long its pause has grown.
@@ -362,7 +404,7 @@ impl Peers {
         let has_new_token = dialer.authorization() != self.dialer().authorization();
         self.dialer().replace(&dialer);
         if has_new_token {
-            self.0.dialed.renew_links();
+            self.0.dialed.order_all(Order::Connect);
             if let Some(mesh) = self.mesh() {
                 mesh.renew_links();
             }

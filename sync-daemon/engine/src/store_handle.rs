@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use sync_daemon_store::internal::embedded::StoreState;
 use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::internal::platform::runtime::timeout;
 use sync_daemon_store::internal::storage::shared::SharedStore;
 use sync_daemon_store::internal::storage::trimming::{Tally, Trimmed};
 use sync_daemon_store::internal::storage::{SideRecord, SideScan, SideWrite, Space, Storage};
 use sync_daemon_store::internal::throttle::warn_throttled;
 use sync_daemon_store::internal::uptime::Uptime;
-use tokio::time::timeout;
 
 use crate::backend::Backend;
 use crate::lane::Lanes;

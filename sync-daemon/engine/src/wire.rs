@@ -218,6 +218,7 @@ pub struct Wire {
     identified: AtomicBool,
     disconnected: AtomicBool,
     leaving: AtomicBool,
+    abandoned: tokio::sync::Notify,
     /// Whether one side has ended the connection because it no longer wants it.
     parted: AtomicBool,
     /// Whether the connection has ended without a close frame from the peer.
@@ -292,6 +293,7 @@ impl Wire {
             identified: AtomicBool::new(false),
             disconnected: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
+            abandoned: tokio::sync::Notify::new(),
             parted: AtomicBool::new(false),
             cut: AtomicBool::new(false),
             read: AtomicU64::new(0),
@@ -498,6 +500,16 @@ impl Wire {
     pub(crate) fn leave(&self, code: CloseCode, reason: &str) {
         self.leaving.store(true, Ordering::Release);
         self.close(code, reason);
+    }
+
+    /// Like [`close`](Self::close), but the connection ends after one attempt to send, because its network may be gone.
+    pub(crate) fn abandon(&self, reason: &str) {
+        self.close(CloseCode::Normal, reason);
+        self.abandoned.notify_one();
+    }
+
+    pub(crate) async fn until_abandoned(&self) {
+        self.abandoned.notified().await;
     }
 
     pub(crate) fn has_parted(&self) -> bool {

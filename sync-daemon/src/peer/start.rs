@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use sync_daemon_engine::internal::backend::Backend;
 use sync_daemon_engine::internal::engine::{Launch, Settings};
 use sync_daemon_engine::internal::metrics::Metrics;
+use sync_daemon_engine::internal::net::tls::Authorities;
 use sync_daemon_server::internal::{KeepDeleted, Listener, Services};
 use sync_daemon_services::internal::accounting::Accountant;
 use sync_daemon_services::internal::attachments;
@@ -203,6 +204,7 @@ impl Peer {
 
 fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics) -> Settings {
     Settings {
+        authorities: Authorities::default(),
         site: None,
         name: config.name.clone(),
         role: config.role,

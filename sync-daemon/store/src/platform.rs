@@ -4,6 +4,7 @@
 //! (`embedded/testing/sim_disk.rs`).
 
 pub mod fs;
+pub mod runtime;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulated_clock;
 
@@ -56,7 +57,7 @@ pub async fn offload_in<R: Send + 'static>(
             [(); 2].map(|()| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from) + 1))
         });
         let _one = TURNS[queue as usize].acquire().await.ok()?;
-        tokio::task::spawn_blocking(work).await.ok()
+        runtime::current().spawn_blocking(work).await.ok()
     }
 }
 

@@ -69,6 +69,7 @@ mod typed;
 mod vault;
 mod versions;
 mod webhooks;
+mod window;
 mod write_concern;
 mod writers;
 mod writes;

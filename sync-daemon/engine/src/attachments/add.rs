@@ -84,10 +84,8 @@ struct Unfinished(Option<(Documents, FileCopy)>);
 
 impl Drop for Unfinished {
     fn drop(&mut self) {
-        if let Some((documents, copy)) = self.0.take()
-            && let Ok(runtime) = tokio::runtime::Handle::try_current()
-        {
-            runtime.spawn(async move { documents.delete_parts(copy.names().collect()).await });
+        if let Some((documents, copy)) = self.0.take() {
+            documents.clone().spawn(async move { _ = documents.delete_parts(copy.names().collect()).await });
         }
     }
 }

@@ -7,8 +7,9 @@ use crdt::sync::DocId;
 use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::backoff::Backoff;
 use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::internal::platform::runtime;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::layout::{self, FileCopy, FileHash};
 use super::{AttachmentError, Attachments};
@@ -61,7 +62,7 @@ impl Watch {
     }
 
     pub(super) async fn pause(&mut self) {
-        sleep(self.pauses.advance()).await;
+        runtime::sleep(self.pauses.advance()).await;
     }
 }
 
@@ -78,7 +79,7 @@ impl Attachments {
         if self.is_app() {
             let ((begun, has_begun), (end, has_ended)) = (oneshot::channel(), oneshot::channel());
             // A task of its own completes both steps in all lanes, even if the caller is cancelled.
-            tokio::spawn(subscribe(self.documents.clone(), prefix, begun, has_ended));
+            runtime::current().spawn(subscribe(self.documents.clone(), prefix, begun, has_ended));
             watch.subscription = Some(end);
             has_begun.await.map_err(|_| PeerError::Stopped)??;
         }

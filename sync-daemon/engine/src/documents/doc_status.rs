@@ -1,17 +1,17 @@
 //! [`DocStatus`]: where the edits of one document of an app are.
 
+use std::mem::replace;
 use std::time::Duration;
 
 use crdt::VersionVector;
 use crdt::sync::{Deleted, DocId, Kind};
 use sync_daemon_store::internal::error::PeerError;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
 
 use super::{Documents, rights};
-use crate::event::Event;
+use crate::event::TurnedAway;
 use crate::lane::driver::Driver;
+use crate::store_handle::StoreHandle;
 
 /// How often the store is asked for a failure while a document is not stored.
 const STORE_CHECK: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ pub struct DocStatus {
 /// What keeps all documents of an app from being sent or stored. A lane does not know it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Failures {
-    turned_away: Option<String>,
+    turned_away: Option<TurnedAway>,
     store: Option<String>,
 }
 
@@ -56,8 +56,23 @@ impl DocStatus {
 
     /// The reason why the connected daemons do not sync the document, or why a daemon has refused the connection.
     pub fn refusal(&self) -> Option<&str> {
-        let turned_away = self.failures.turned_away.as_deref().filter(|_| !self.is_caught_up);
+        let turned_away = self.turned_away().map(|refusal| refusal.reason.as_str());
         self.refusal.as_deref().filter(|_| !self.is_moving).or(turned_away)
+    }
+
+    /// Whether a daemon refuses the connection because the access token is missing, invalid or expired.
+    pub fn needs_token(&self) -> bool {
+        self.turned_away().is_some_and(|refusal| refusal.needs_token)
+    }
+
+    /// Notes that the app has stopped, and so has no link any more.
+    #[doc(hidden)]
+    pub fn publish_stop(to: &watch::Sender<Self>) {
+        to.send_if_modified(|status| replace(&mut status.is_caught_up, false));
+    }
+
+    fn turned_away(&self) -> Option<&TurnedAway> {
+        self.failures.turned_away.as_ref().filter(|_| !self.is_caught_up)
     }
 
     /// Whether the app may write the document, as its daemons have last said. It is `None` until they have. A data
@@ -79,6 +94,32 @@ impl DocStatus {
     /// How often the name has been reused. When this grows, [`Documents::take_deleted`] may have unsent work.
     pub fn generation(&self) -> u64 {
         self.generation
+    }
+
+    /// Publishes the status that a document has now, and returns whether the right to write it has changed. The caller has the
+    /// driver, so an older status cannot overtake a newer one.
+    pub(super) fn publish(
+        driver: &mut Driver,
+        doc: &DocId,
+        store: &StoreHandle,
+        to: &watch::Sender<Self>,
+    ) -> bool {
+        let is_moving = driver.is_misplaced(doc);
+        let mut is_right_new = false;
+        to.send_if_modified(|published| {
+            let status = DocStatus::of(driver, doc, store.exists(), is_moving, published);
+            let is_news = status.generation >= published.generation && status != *published;
+            is_right_new = is_news && status.can_write != published.can_write;
+            // It is queued before the app can see it, so that a shutdown which follows saves it.
+            if is_right_new {
+                rights::queue(store, doc, status.can_write);
+            }
+            if is_news {
+                *published = status;
+            }
+            is_news
+        });
+        is_right_new
     }
 
     fn of(driver: &Driver, doc: &DocId, has_store: bool, is_moving: bool, last: &DocStatus) -> Self {
@@ -124,23 +165,8 @@ impl Documents {
         to: &watch::Sender<DocStatus>,
     ) -> Result<bool, PeerError> {
         let (id, to, store) = (doc.clone(), to.clone(), self.store().clone());
-        // The lane publishes, so that an older status cannot overtake a newer one.
         let publish = move |driver: &mut Driver, _| {
-            let is_moving = driver.is_misplaced(&id);
-            let mut is_right_new = false;
-            to.send_if_modified(|published| {
-                let status = DocStatus::of(driver, &id, store.exists(), is_moving, published);
-                let is_news = status.generation >= published.generation && status != *published;
-                is_right_new = is_news && status.can_write != published.can_write;
-                // It is queued before the app can see it, so that a shutdown which follows saves it.
-                if is_right_new {
-                    rights::queue(&store, &id, status.can_write);
-                }
-                if is_news {
-                    *published = status;
-                }
-                is_news
-            });
+            let is_right_new = DocStatus::publish(driver, &id, &store, &to);
             (driver.node.is_name_reused(&id), is_right_new)
         };
         let (is_reused, is_right_new) = self.with(doc, publish).await?;
@@ -151,30 +177,44 @@ impl Documents {
         Ok(is_reused)
     }
 
-    /// Publishes why daemons refuse the connection and why the store fails, until the app stops.
+    /// Publishes why daemons refuse the connection and why the store fails, until the app stops. It costs nothing while the
+    /// document is stored and the connection is accepted.
     pub async fn keep_publishing_failures(&self, to: &watch::Sender<DocStatus>) -> Result<(), PeerError> {
-        let mut events = self.events();
-        let mut checks = tokio::time::interval(STORE_CHECK);
-        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut failures = Failures::default();
+        tokio::try_join!(self.keep_publishing_turned_away(to), self.keep_publishing_store_failure(to))
+            .map(drop)
+    }
+
+    async fn keep_publishing_turned_away(&self, to: &watch::Sender<DocStatus>) -> Result<(), PeerError> {
+        let mut refusals = self.0.events.turned_away();
         loop {
-            tokio::select! {
-                biased; // deterministic, so that simulations are reproducible
-                _ = checks.tick() => {
-                    let is_stored = to.borrow().is_stored;
-                    failures.store = if is_stored { None } else { self.store().failure().await? };
-                }
-                event = events.recv() => match event {
-                    Ok(Event::TurnedAway { reason, .. }) => failures.turned_away = Some(reason),
-                    Ok(Event::Connected { .. }) => failures.turned_away = None,
-                    Err(RecvError::Closed) => return Err(PeerError::Stopped),
-                    // Each attempt to connect repeats a refusal, so a missed one comes again.
-                    _ => continue,
-                },
-            }
-            to.send_if_modified(|status| {
-                std::mem::replace(&mut status.failures, failures.clone()) != failures
-            });
+            let latest = refusals.borrow_and_update().clone();
+            to.send_if_modified(|status| replace(&mut status.failures.turned_away, latest.clone()) != latest);
+            refusals.changed().await.map_err(|_| PeerError::Stopped)?;
+        }
+    }
+
+    async fn keep_publishing_store_failure(&self, to: &watch::Sender<DocStatus>) -> Result<(), PeerError> {
+        let mut statuses = to.subscribe();
+        while self.store().exists() {
+            statuses.wait_for(|status| !status.is_stored).await.map_err(|_| PeerError::Stopped)?;
+            // A store that works has saved the edit long before this ends.
+            tokio::time::sleep(STORE_CHECK).await;
+            let is_stored = to.borrow().is_stored;
+            let latest = if is_stored { None } else { self.store().failure().await? };
+            to.send_if_modified(|status| replace(&mut status.failures.store, latest.clone()) != latest);
+        }
+        Ok(())
+    }
+
+    /// Waits until a daemon next refuses the connection for want of a valid access token. It returns at once if that is the
+    /// latest answer to the present token.
+    pub async fn until_token_is_needed(&self) -> Result<(), PeerError> {
+        let mut refusals = self.0.events.turned_away();
+        let needed = refusals.wait_for(|refusal| refusal.as_ref().is_some_and(|it| it.needs_token));
+        tokio::select! {
+            biased;
+            () = self.0.tasks.stopped() => Err(PeerError::Stopped),
+            needed = needed => needed.map(drop).map_err(|_| PeerError::Stopped),
         }
     }
 
@@ -199,7 +239,7 @@ impl Documents {
         };
         let result = publishing.await;
         if result.is_err() {
-            to.send_modify(|status| status.is_caught_up = false);
+            DocStatus::publish_stop(to);
         }
         result
     }

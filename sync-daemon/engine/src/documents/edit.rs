@@ -8,9 +8,9 @@ use crdt::{Applied, ApplyError, Delta, Doc, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::platform;
+use sync_daemon_store::internal::platform::runtime::timeout;
 use sync_daemon_store::internal::storage::trimming::Rewrite;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
 
 use crate::documents::{Documents, Written};
 use crate::lane::driver::{Driver, Publish};
@@ -90,18 +90,10 @@ impl Documents {
         self.check_writable(doc)?;
         let (id, (answer, written)) = (doc.clone(), oneshot::channel());
         let begin = move |driver: &mut Driver, now| {
-            let wall = platform::wall_clock_ms();
             let may_write = !driver.is_stranded(&id, true);
             let edit = move |doc: &mut AnyDoc| {
                 let before = doc.version().clone();
-                take_collection(doc);
-                let value = edit(doc, wall);
-                let collected = take_collection(doc);
-                // Only an event gets a new history stored and sent, but an app that may only read must not write
-                // one. The version includes the event, so that the caller can wait for it.
-                if let Some(doc) = doc.as_doc_mut().filter(|_| may_write) {
-                    doc.announce_history();
-                }
+                let (value, collected) = edit_hosted(doc, may_write, edit);
                 let written = Written { value, version: doc.version_with_heads(&before) };
                 ((written, collected), Publish::AtOnce)
             };
@@ -110,13 +102,17 @@ impl Documents {
         self.with_doc(doc, begin).await??;
         let (written, collected) = written.await.map_err(|_| PeerError::Stopped)??;
         if let Some(collected) = collected {
-            // The edit itself has succeeded, so an error would make the caller repeat it.
-            let erased = timeout(ERASE_WITHIN, self.erase_in_store(doc, collected)).await;
-            if !matches!(erased, Ok(Ok(true))) {
-                tracing::warn!(%doc, "the store has not erased the collected text, so a restart brings it back");
-            }
+            self.erase_collected(doc, collected).await;
         }
         Ok(written)
+    }
+
+    /// Follows an edit that has collected garbage. That has succeeded, so an error would make the caller repeat it.
+    pub(super) async fn erase_collected(&self, doc: &DocId, collected: VersionVector) {
+        let erased = timeout(ERASE_WITHIN, self.erase_in_store(doc, collected)).await;
+        if !matches!(erased, Ok(Ok(true))) {
+            tracing::warn!(%doc, "the store has not erased the collected text, so a restart brings it back");
+        }
     }
 
     /// Makes the store erase the text that was deleted up to a version. Returns whether it has.
@@ -159,6 +155,23 @@ impl Documents {
         };
         Ok(self.with_doc(doc, apply).await??)
     }
+}
+
+/// Runs an app's closure. Also returns the version up to which that has erased text, if the store has to do the same.
+pub(super) fn edit_hosted<R>(
+    doc: &mut AnyDoc,
+    may_write: bool,
+    edit: impl FnOnce(&mut AnyDoc, u64) -> R,
+) -> (R, Option<VersionVector>) {
+    take_collection(doc);
+    let value = edit(doc, platform::wall_clock_ms());
+    let collected = take_collection(doc);
+    // Only an event gets a new history stored and sent, but an app that may only read must not write one. The version
+    // of the edit includes the event, so that the caller can wait for it.
+    if let Some(doc) = doc.as_doc_mut().filter(|_| may_write) {
+        doc.announce_history();
+    }
+    (value, collected)
 }
 
 /// Makes garbage collection safe for a synced document, and returns the version up to which it has erased text since the

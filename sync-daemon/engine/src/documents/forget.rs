@@ -91,7 +91,7 @@ impl Documents {
         if !self.store().exists() {
             return Ok(());
         }
-        for passed in self.lanes().with_each(Driver::when_forgotten).await? {
+        for passed in self.lanes().with_each(Driver::when_appended).await? {
             passed.await.map_err(|_| PeerError::Stopped)?;
         }
         self.store().storage()?.side_write(Vec::new()).await

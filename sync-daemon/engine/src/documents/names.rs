@@ -207,6 +207,7 @@ impl Documents {
                     let target = self.next_open(&doc).await?;
                     self.move_document(&doc, &target).await?;
                 }
+                self.carry_presence(&doc, &successor).await?;
                 doc = successor;
             }
             Ok(())

@@ -9,6 +9,7 @@ use crdt::{ReplicaId, VersionVector};
 use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::embedded::StoreState;
 use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::internal::platform::runtime;
 use sync_daemon_store::internal::version_token::VersionToken;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -106,7 +107,7 @@ impl Documents {
         }
         let wanted = token.clone();
         let reached = self.when_version(doc, move |here| wanted.is_reached_by(here));
-        match tokio::time::timeout(timeout, reached).await {
+        match runtime::timeout(timeout, reached).await {
             Ok(reached) => reached.map(|()| true),
             // The condition is checked once even if there is no time to wait.
             Err(_) => Ok(token.is_reached_by(&self.version(doc).await?)),
@@ -248,7 +249,7 @@ impl Documents {
             // The condition is checked once even if there is no time to wait.
             let id = doc.clone();
             self.with(doc, move |driver, _| driver.when(id, condition, reply)).await?;
-            let decided = tokio::time::timeout(timeout.saturating_sub(started.elapsed()), decided).await;
+            let decided = runtime::timeout(timeout.saturating_sub(started.elapsed()), decided).await;
             let Ok(decided) = decided else { return Ok(false) };
             decided.map_err(|_| PeerError::Stopped)?;
             if is_saved.load(Ordering::Relaxed) {
@@ -257,6 +258,20 @@ impl Documents {
             // Without an error, a full disk has ended the wait and has room again already.
             self.store().embedded().and_then(|store| failure(store)).map_or(Ok(()), Err)?;
         }
+    }
+
+    /// Waits until all edits so far are on this peer's own disk, if it has one.
+    pub(crate) async fn wait_all_saved(&self) -> Result<(), PeerError> {
+        let list_unsaved = |driver: &mut Driver| {
+            let all = driver.node.versions().map(|(doc, _, version)| (doc, version));
+            let unsaved = all.filter(|(doc, version)| !driver.is_saved(doc, version));
+            Vec::from_iter(unsaved.map(|(doc, version)| (doc.clone(), version.clone())))
+        };
+        for (doc, version) in self.lanes().with_each(list_unsaved).await?.concat() {
+            self.wait_saved(&doc, &version, Duration::MAX).await?;
+        }
+        // The outbox and the rights of the user are saved apart from the documents.
+        self.flush_store().await
     }
 
     /// Waits at most `timeout` until `version` of a document satisfies a write concern.
@@ -322,7 +337,7 @@ impl Documents {
                 let (durability, hopeless) = (durability(asked), hopeless.clone());
                 let over =
                     move |driver: &Driver| concern.is_met(&durability(driver)) || hopeless(driver).is_some();
-                tokio::time::timeout(timeout, self.when(doc, over))
+                runtime::timeout(timeout, self.when(doc, over))
             };
             let mut asked = None;
             if let WriteConcern::N(disks) = concern {
@@ -368,12 +383,12 @@ impl Documents {
     ) -> Result<bool, PeerError> {
         if by == self.0.config.id {
             let covers = self.wait_covers(doc, version);
-            return tokio::time::timeout(timeout, covers).await.map_or(Ok(false), |met| met.map(|()| true));
+            return runtime::timeout(timeout, covers).await.map_or(Ok(false), |met| met.map(|()| true));
         }
         let doc = &self.find_version(doc, version).await?;
         let asked = self.ask(doc, version, QueryTarget::Peer(by), timeout).await?;
         let said = self.when(doc, move |driver| driver.node.answers(asked).next().is_some());
-        let seen = tokio::time::timeout(timeout, said).await;
+        let seen = runtime::timeout(timeout, said).await;
         self.with(doc, move |driver, _| driver.node.withdraw(asked)).await?;
         seen.map_or(Ok(false), |met| met.map(|()| true))
     }

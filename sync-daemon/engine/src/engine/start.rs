@@ -1,8 +1,8 @@
 //! Starting an engine: spawning its lanes and dialers on a store.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
@@ -29,13 +29,14 @@ use crate::dial::{Credentials, Dialer};
 use crate::documents::{Documents, Parts};
 use crate::dropped::DroppedCopies;
 use crate::event::Events;
-use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
+use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, LaneTask, Outbox, Setup, SharedDriver};
 use crate::lane::names::Names;
 use crate::lane::suspects::Suspects;
 use crate::lane::{self, Lanes};
 use crate::members::{self, Members};
 use crate::metrics::Metrics;
 use crate::net::greeting::Greeting;
+use crate::net::tls::Authorities;
 use crate::peers::{Connector, Handshake, Initial, Peers, Rotation};
 use crate::prefixes::{KnownPrefixes, all_records};
 use crate::quota::{Quota, Quotas};
@@ -78,6 +79,8 @@ pub struct Settings {
     pub send_first: Vec<String>,
     /// The access token to send to `peers`, and the certificate authority to trust.
     pub credentials: Credentials,
+    /// What an app trusts besides.
+    pub authorities: Authorities,
     /// The longest pause between attempts to reach a peer.
     pub dial_backoff_max: Duration,
     /// The directory of the embedded store, if the peer has one.
@@ -126,6 +129,7 @@ impl Settings {
             keepalive: None,
             send_first: Vec::new(),
             credentials: Credentials::default(),
+            authorities: Authorities::default(),
             dial_backoff_max: Self::DIAL_BACKOFF_MAX,
             data_dir: None,
             cache_bytes: Self::CACHE_BYTES,
@@ -159,7 +163,12 @@ impl Launch {
             let reason = "only a daemon without failover can join a mesh".to_owned();
             return Err(StartError::Links { reason });
         }
-        let peers = Initial::load(&settings.peers, &settings.credentials, settings.data_dir.as_deref())?;
+        let peers = Initial::load(
+            &settings.peers,
+            &settings.credentials,
+            &settings.authorities,
+            settings.data_dir.as_deref(),
+        )?;
         let fits = |interest: &Interest| {
             let parts = (0..LANES).map(|number| lane::part(interest, number));
             parts.map(|part| part.prefixes.len() + part.names.len()).all(|wanted| wanted <= MAX_INTERESTS)
@@ -286,9 +295,10 @@ impl Launch {
                     metrics: metrics.clone(),
                 })
             };
-            let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
+            let SpawnedLanes { lanes, drivers, running } =
+                spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
             let store = StoreHandle::new(&backend, uptime, lanes.clone());
-            let tasks = Tasks::new(supervisor.clone(), backend.close_after(drivers));
+            let tasks = Tasks::new(supervisor.clone(), backend.close_after(running));
 
             let sockets = Sockets::default();
             let greeting = match settings.role {
@@ -320,6 +330,7 @@ impl Launch {
                 cluster_size: settings.cluster_size,
                 is_read_only: settings.read_only,
                 lanes,
+                drivers,
                 store: store.clone(),
                 quotas,
                 metrics,
@@ -450,13 +461,20 @@ fn node_config(config: &Settings, url: String, store_id: Option<u64>) -> Config 
     }
 }
 
-/// Spawns the driver of each lane.
+struct SpawnedLanes {
+    lanes: Lanes,
+    /// They are weak, because the store closes only when the drivers are gone.
+    drivers: Vec<Weak<SharedDriver>>,
+    running: JoinSet<()>,
+}
+
+/// Spawns the task of each lane.
 fn spawn_lanes(
     config: &Config,
     store: Option<&Store>,
     supervisor: &Supervisor,
     new_driver: &dyn Fn(usize, Node<AnyDoc>, mpsc::WeakSender<Command>, Outbox) -> Driver,
-) -> Result<(Lanes, JoinSet<()>), StartError> {
+) -> Result<SpawnedLanes, StartError> {
     let new_node = |number| {
         let interest = lane::part(&config.interest, number);
         let lane = Some(Lane { number: number as u8, of: LANES as u8 });
@@ -468,12 +486,13 @@ fn spawn_lanes(
     let mut nodes: Vec<Node<AnyDoc>> = (0..LANES).map(new_node).collect();
     let outboxes = store.map(|store| restore::register_documents(store, config, &mut nodes)).transpose()?;
 
-    let (mut drivers, mut senders) = (JoinSet::new(), Vec::new());
+    let (mut running, mut drivers, mut senders) = (JoinSet::new(), Vec::new(), Vec::new());
     for (number, (node, outbox)) in nodes.into_iter().zip(outboxes.unwrap_or_default()).enumerate() {
         let (sender, commands) = mpsc::channel(COMMAND_QUEUE);
-        let driver = new_driver(number, node, sender.downgrade(), outbox);
-        drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(commands)));
+        let task = LaneTask::new(new_driver(number, node, sender.downgrade(), outbox));
+        drivers.push(Arc::downgrade(task.driver()));
+        running.spawn(supervisor.watch(format!("lane {number}"), task.run(commands)));
         senders.push(sender);
     }
-    Ok((Lanes::new(senders), drivers))
+    Ok(SpawnedLanes { lanes: Lanes::new(senders), drivers, running })
 }

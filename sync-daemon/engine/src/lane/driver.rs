@@ -1,7 +1,7 @@
-//! The driver: the task that owns the documents and links of one lane. It feeds inputs to the lane's
+//! The driver: the owner of the documents and links of one lane. It feeds inputs to the lane's
 //! [`Node`], and carries out the node's outputs.
 //!
-//! Nothing else touches the node. Connections pass messages in through a queue that is bounded in count and
+//! Only the driver touches the node. Connections pass messages in through a queue that is bounded in count and
 //! in bytes, which applies backpressure to a connection that sends too much. There is no outgoing queue: when
 //! a socket is writable, the driver asks the node for the delta that the peer lacks at that moment.
 //!
@@ -12,6 +12,8 @@
 //! | module | the driver's steps for |
 //! |---|---|
 //! | this one | a turn: a burst of commands, the timers, and a flush |
+//! | [`task`] | the waiting between those steps, for commands and for the store |
+//! | [`direct`] | the calls that an app makes on its own thread |
 //! | [`links`] | connections that open, deliver messages and end |
 //! | [`work`] | closures and edits, and the documents that they wait for |
 //! | [`outputs`] | the node's outputs, and broadcasts |
@@ -21,6 +23,7 @@
 //! | [`shared`] | a store that other daemons write to as well |
 //! | [`replication_status`] | queries about who has what |
 
+use std::ops::ControlFlow;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -66,12 +69,14 @@ use write_batch::WriteBatch;
 
 // The driver's steps.
 mod commits;
+mod direct;
 mod links;
 mod local_copies;
 mod outputs;
 mod prefixes;
 mod replication_status;
 mod shared;
+mod task;
 mod work;
 
 // Its parts.
@@ -92,7 +97,10 @@ mod trim;
 mod write_ahead;
 mod write_batch;
 
+pub use direct::DirectError;
+pub(crate) use direct::SharedDriver;
 pub(crate) use outbox::Outbox;
+pub(crate) use task::LaneTask;
 pub use write_ahead::Publish;
 
 /// How many commands may be queued for the driver before senders have to wait.
@@ -259,6 +267,10 @@ pub struct Driver {
     /// Each receives all broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
     pub on_broadcast: Vec<Box<dyn Fn(Broadcast) + Send>>,
     commands: mpsc::WeakSender<Command>,
+    /// Whether another thread has woken the lane's task, which has not begun that turn yet.
+    is_turn_requested: bool,
+    /// Whether the last flush has begun, so that a further edit would not be saved.
+    is_stopping: bool,
 }
 
 impl Driver {
@@ -288,7 +300,7 @@ impl Driver {
             lag: Lag::new(clock, metrics.clone()),
             ids: IdTracker::new(clock, quotas.clone(), setup.is_read_only),
             outbox: setup.outbox.saved_if(store.embedded().is_some()),
-            offloader: Offloader::new(commands.clone()),
+            offloader: Offloader::new(commands.clone(), node.config().role == Role::Client),
             gathering: Gathering::default(),
             stamper: Stamper::default(),
             batch: WriteBatch::default(),
@@ -304,6 +316,8 @@ impl Driver {
             prefixes: setup.prefixes,
             refused_attachment: None,
             on_broadcast: Vec::new(),
+            is_turn_requested: false,
+            is_stopping: false,
             lane,
             node,
             store,
@@ -315,58 +329,45 @@ impl Driver {
         }
     }
 
-    fn now(&self) -> Millis {
+    pub(crate) fn now(&self) -> Millis {
         self.clock.now()
     }
 
-    /// Runs until it is told to stop or the last handle to the peer is dropped.
-    pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
-        loop {
-            let sleep = self.deadline().map(|at| at.saturating_sub(self.now()).min(3_600_000));
-            let mut haste = Haste::Prompt;
-            let more = self.connections.has_ready();
-            let command = tokio::select! {
-                biased;
-                command = commands.recv() => match command {
-                    Some(command) => Some(command),
-                    None => return,
-                },
-                () = tokio::task::yield_now(), if more => None,
-                () = self.store.reported(self.lane) => None,
-                () = tokio::time::sleep(Duration::from_millis(sleep.unwrap_or_default())), if sleep.is_some() => {
-                    haste = Haste::Routine;
-                    None
+    /// Handles a burst of commands and the timers that are due. Breaks if the lane is to stop.
+    fn take_turn(
+        &mut self,
+        first: Option<Command>,
+        commands: &mut mpsc::Receiver<Command>,
+        began: Instant,
+    ) -> ControlFlow<()> {
+        self.is_turn_requested = false;
+        self.node.set_clock(self.now(), platform::wall_clock_ms());
+        tracing::trace!(target: "sync_daemon::lane", lane = self.lane, asked = first.is_some(), "a turn begins");
+        let mut next = first;
+        for left in (0..BURST).rev() {
+            match next {
+                Some(Command::Stop) => {
+                    self.is_stopping = true;
+                    return ControlFlow::Break(());
                 }
-            };
-            self.node.set_clock(self.now(), platform::wall_clock_ms());
-            let began = Instant::now();
-            tracing::trace!(target: "sync_daemon::lane", lane = self.lane, asked = command.is_some(), "a turn begins");
-            let mut next = command;
-            for left in (0..BURST).rev() {
-                match next {
-                    Some(Command::Stop) => return self.stop().await,
-                    Some(command) => self.handle_command(command),
-                    None => break,
-                }
-                let more = left > 0 && began.elapsed() < BURST_TIME;
-                next = more.then(|| commands.try_recv().ok()).flatten();
+                Some(command) => self.handle_command(command),
+                None => break,
             }
-            self.handle_durable();
-            let now = self.now();
-            self.handle_trimmed(now);
-            self.handle_reports(now);
-            if self.node.next_deadline().is_some_and(|at| at <= now) {
-                self.node.handle(now, Input::Wake);
-            }
-            let (ids, mut cx) = self.id_tracker();
-            ids.advance(now, &mut cx);
-            self.finish_departures(now);
-            self.connections.open_all_if_needed(now, &mut self.node);
-            self.flush(haste).await;
-            if began.elapsed() >= BURST_TIME {
-                tokio::task::yield_now().await;
-            }
+            let more = left > 0 && began.elapsed() < BURST_TIME;
+            next = more.then(|| commands.try_recv().ok()).flatten();
         }
+        self.handle_durable();
+        let now = self.now();
+        self.handle_trimmed(now);
+        self.handle_reports(now);
+        if self.node.next_deadline().is_some_and(|at| at <= now) {
+            self.node.handle(now, Input::Wake);
+        }
+        let (ids, mut cx) = self.id_tracker();
+        ids.advance(now, &mut cx);
+        self.finish_departures(now);
+        self.connections.open_all_if_needed(now, &mut self.node);
+        ControlFlow::Continue(())
     }
 
     /// When the next timer of any part is due.
@@ -411,32 +412,32 @@ impl Driver {
         }
     }
 
-    /// Carries out the node's outputs, transmits on writable links, passes new deltas to the store, and wakes
-    /// waiters.
-    async fn flush(&mut self, haste: Haste) {
+    /// Carries out the node's outputs. Returns the dropped copies if they must be saved before anything is sent.
+    fn begin_flush(&mut self) -> Option<Arc<DroppedCopies>> {
         self.handle_outputs();
-        // Our tombstone covers the dropped edits. If a peer sent it back after a crash, nothing would look unseen.
-        if let LaneStore::Embedded { has_unsaved_copy, .. } = &mut self.store
-            && std::mem::take(has_unsaved_copy)
-        {
-            self.dropped_copies.flush().await;
-        }
-        // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
-        tokio::task::unconstrained(async { self.transmit(haste) }).await;
+        let LaneStore::Embedded { has_unsaved_copy, .. } = &mut self.store else { return None };
+        std::mem::take(has_unsaved_copy).then(|| Arc::clone(&self.dropped_copies))
+    }
+
+    /// Transmits on writable links, and completes the batch for the store.
+    fn send(&mut self, haste: Haste) {
+        self.transmit(haste);
         self.handle_outputs();
         self.lag.send_probes(&self.node);
         self.end_due_gatherings(self.now());
-        self.append_forgotten().await;
-        self.append_batch().await;
-        self.append_guarded().await;
+    }
+
+    /// Follows the last delta of a batch. Returns whether the outbox is due to be saved too.
+    fn finish_appending(&mut self) -> bool {
         self.flush_follower();
-        self.repair_store().await;
+        self.outbox.flush_at().is_some_and(|at| at <= self.now())
+    }
+
+    /// Tells those who wait that the store has everything of this turn.
+    fn finish_flush(&mut self) {
         self.batch.release_permits();
-        if self.outbox.flush_at().is_some_and(|at| at <= self.now()) {
-            self.outbox.flush(self.store.embedded()).await;
-        }
-        // Waiters may write to sockets too.
-        tokio::task::unconstrained(async { self.wake_waiters() }).await;
+        self.local.answer_waiting();
+        self.wake_waiters();
     }
 
     /// Sends `reply` as soon as `condition` holds.
@@ -455,11 +456,11 @@ impl Driver {
         self.waiters = waiters;
     }
 
-    async fn stop(mut self) {
-        self.end_due_gatherings(Millis::MAX);
-        self.flush(Haste::Prompt).await;
-        self.finish_storing().await;
-        self.outbox.flush(self.store.embedded()).await;
+    /// The last step of a lane, after the store has got everything.
+    fn finish_stopping(&mut self) {
+        if let Some(follower) = self.store.follower() {
+            follower.close(&self.node);
+        }
         if !self.has_store() && self.node.config().role == Role::Client && self.progress().undurable > 0 {
             let reason =
                 "that no linked daemon has confirmed to be on its disk, and there is no data directory";

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor};
 use tokio_rustls::rustls::{
     ClientConfig, DEFAULT_VERSIONS, RootCertStore, ServerConfig, SupportedProtocolVersion,
 };
@@ -147,12 +147,20 @@ pub fn provider() -> Arc<CryptoProvider> {
 /// Reads a PEM file without byte order marks and indentation. Concatenated files may have several marks.
 fn read_pem(path: &Path) -> Result<String, StartError> {
     let bytes = std::fs::read(path).map_err(|why| unusable(path, why))?;
-    let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "\n");
-    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+    Ok(plain_pem(&bytes))
+}
+
+fn plain_pem(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes).replace('\u{feff}', "\n");
+    text.lines().flat_map(|line| [line.trim(), "\n"]).collect()
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, StartError> {
-    let pem = read_pem(path)?;
+    certificates_in(&read_pem(path)?, path)
+}
+
+/// `path` names the source in errors.
+fn certificates_in(pem: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, StartError> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     let all = all.map_err(|_| unusable(path, "the file is not valid PEM"))?;
     if all.is_empty() { Err(unusable(path, "the file contains no certificate")) } else { Ok(all) }
@@ -165,8 +173,32 @@ fn unusable(path: &Path, why: impl ToString) -> StartError {
 /// The settings for outgoing connections. They trust the authorities that this machine trusts, and the
 /// certificates in the given file, each as an authority or as a server's own certificate.
 pub fn client_config(authority: Option<&Path>) -> Result<ClientConfig, StartError> {
-    Trust { file: authority, has_system_roots: true, check: Check::IssuerAndName }
-        .client_config(DEFAULT_VERSIONS)
+    Authorities::default().client_config(authority)
+}
+
+/// What an app trusts besides the authorities of its machine and those in a file. A phone has neither where they are looked for.
+#[derive(Clone, Debug, Default)]
+pub struct Authorities {
+    /// Certificates in PEM format, each of an authority or of a server.
+    pub pem: Option<Vec<u8>>,
+    /// These stand in for the authorities of a machine on which none are found.
+    pub fallback: &'static [TrustAnchor<'static>],
+}
+
+impl Authorities {
+    pub(crate) fn client_config(&self, file: Option<&Path>) -> Result<ClientConfig, StartError> {
+        Trust { file, has_system_roots: true, check: Check::IssuerAndName }
+            .config_with(self, DEFAULT_VERSIONS)
+    }
+
+    /// The authorities of the machine, or the fallback. `is_chosen` says that the user has told where those of the machine
+    /// are, and so may want none.
+    fn or_fallback(&self, mut system: RootCertStore, is_chosen: bool) -> RootCertStore {
+        if system.is_empty() && !is_chosen {
+            system.extend(self.fallback.iter().cloned());
+        }
+        system
+    }
 }
 
 /// Which servers an outgoing connection accepts.
@@ -201,9 +233,26 @@ impl Trust<'_> {
         &self,
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<ClientConfig, StartError> {
-        let path = self.file.unwrap_or(Path::new(""));
-        let given = self.file.map(certificates).transpose()?.unwrap_or_default();
-        let mut roots = if self.has_system_roots { system_roots() } else { RootCertStore::empty() };
+        self.config_with(&Authorities::default(), versions)
+    }
+
+    fn config_with(
+        &self,
+        further: &Authorities,
+        versions: &[&'static SupportedProtocolVersion],
+    ) -> Result<ClientConfig, StartError> {
+        let in_config = Path::new("in `authority_pem`");
+        let path = self.file.unwrap_or(in_config);
+        let mut given = self.file.map(certificates).transpose()?.unwrap_or_default();
+        if let Some(pem) = &further.pem {
+            given.extend(certificates_in(&plain_pem(pem), in_config)?);
+        }
+        let mut roots = RootCertStore::empty();
+        if self.has_system_roots {
+            let is_chosen =
+                ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().any(|name| std::env::var_os(name).is_some());
+            roots = further.or_fallback(system_roots(), is_chosen);
+        }
         for certificate in &given {
             roots.add(certificate.clone()).map_err(|why| unusable(path, why))?;
         }
@@ -211,5 +260,26 @@ impl Trust<'_> {
         let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(versions);
         let config = config.map_err(|why| unusable(path, why))?;
         Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn anchor(subject: &'static [u8]) -> TrustAnchor<'static> {
+        use tokio_rustls::rustls::pki_types::Der;
+        let subject = Der::from_slice(subject);
+        TrustAnchor { subject, subject_public_key_info: Der::from_slice(b"key"), name_constraints: None }
+    }
+
+    #[test]
+    fn the_fallback_counts_only_where_no_authorities_are_found_or_chosen() {
+        static BUNDLED: [TrustAnchor<'static>; 1] = [anchor(b"bundled")];
+        let app = Authorities { pem: None, fallback: &BUNDLED };
+        let system = RootCertStore { roots: vec![anchor(b"system")] };
+        assert_eq!(app.or_fallback(RootCertStore::empty(), false).roots, BUNDLED);
+        assert_eq!(app.or_fallback(system.clone(), false).roots, system.roots);
+        assert!(app.or_fallback(RootCertStore::empty(), true).is_empty());
     }
 }

@@ -16,7 +16,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use super::handshake::{Expected, Failure, Handshake};
 use super::rotation::{Place, Rotation};
 use crate::conn::{self, Pipe};
-use crate::event::{Event, Events};
+use crate::event::{Events, TurnedAway};
 use crate::lane::{Lanes, WeakLanes};
 use crate::members::Daemon;
 use crate::net::address::Target;
@@ -28,6 +28,8 @@ use crate::wire::sockets::Sockets;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const JITTER: Range<f64> = 0.5..1.5;
 const NO_ANSWER: &str = "no answer in time";
+const SUSPENDED: &str = "the app is suspended";
+const RECONNECTING: &str = "the app is reconnecting";
 /// An address that has waited this long for its turn is dialed as if for the first time, because another one has worked.
 const FORGET_SILENCE_AFTER: Duration = Duration::from_secs(60);
 /// A link that lasted this long counts as stable, so that the next pause is short again.
@@ -45,8 +47,34 @@ const STANDBY_PAUSE: Duration = Duration::from_millis(500);
 pub(super) enum Order {
     /// Connect now, even if there is a link.
     Connect,
+    /// Give up the link and the attempt that is running, because the network may have changed, and connect at once.
+    Reconnect,
+    /// Give up both, and do not connect until the next order.
+    Rest,
     /// Close the link and end.
     Leave,
+}
+
+/// The orders to a task, which sees only the latest if several come in a row.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Orders {
+    latest: Order,
+    /// How many orders have given up the link. A later order must not hide one of them.
+    breaks: u64,
+}
+
+impl Orders {
+    pub(super) const FIRST: Orders = Orders { latest: Order::Connect, breaks: 0 };
+
+    /// Adds an order. Returns `false` if that has no effect, because a task that rests does not connect for a new token.
+    pub(super) fn add(&mut self, order: Order) -> bool {
+        if self.latest == Order::Rest && order == Order::Connect {
+            return false;
+        }
+        self.latest = order;
+        self.breaks += u64::from(matches!(order, Order::Reconnect | Order::Rest));
+        true
+    }
 }
 
 /// What the tasks of all dialed peers share.
@@ -74,7 +102,7 @@ impl Connector {
         target: Target,
         place: Option<Place>,
         status: watch::Sender<PeerStatus>,
-        mut orders: watch::Receiver<Order>,
+        mut orders: watch::Receiver<Orders>,
     ) {
         let url = target.status().url;
         let mark_own = |is_own| {
@@ -96,15 +124,25 @@ impl Connector {
         // A peer that stays down is logged once, not at every attempt.
         let (mut logged, mut last_end) = (None, None);
         let mut was_silent = false;
+        let mut seen_breaks = 0;
         while self.running_lanes().is_some() {
             tokio::select! {
                 biased; // deterministic, so that simulations are reproducible
                 changed = orders.changed() => {
-                    if changed.is_err() || *orders.borrow() == Order::Leave {
+                    let Orders { latest, breaks } = *orders.borrow_and_update();
+                    if changed.is_err() || latest == Order::Leave {
                         break;
                     }
+                    if std::mem::replace(&mut seen_breaks, breaks) != breaks {
+                        let reason = if latest == Order::Rest { SUSPENDED } else { RECONNECTING };
+                        if let Some((wire, _)) = current.take() {
+                            wire.abandon(reason);
+                        }
+                        report(Some(reason.to_owned()));
+                        was_silent = false;
+                    }
                     backoff.reset();
-                    next_attempt = Some(Duration::ZERO);
+                    next_attempt = (latest != Order::Rest).then_some(Duration::ZERO);
                 }
                 Some(ended) = tasks.next() => {
                     let Some((_, since)) = current.take_if(|(wire, _)| Arc::ptr_eq(wire, &ended)) else { continue };
@@ -161,7 +199,7 @@ impl Connector {
             }
         }
         // If this peer is stopping instead, its lanes close the link after their last edits.
-        if let Some((wire, _)) = current.filter(|_| *orders.borrow() == Order::Leave) {
+        if let Some((wire, _)) = current.filter(|_| orders.borrow().latest == Order::Leave) {
             wire.leave(CloseCode::Normal, "this peer is no longer dialed");
         }
         while tasks.next().await.is_some() {}
@@ -220,8 +258,9 @@ impl Connector {
         let first = if *was_silent { LATE_SIGN_WITHIN } else { FIRST_SIGN_WITHIN };
         let result = unless(pulse.stalled_handshake(first), handshake.connect(target, expected)).await;
         *was_silent = result.is_none();
-        if let Some(Err(Failure::Refused(reason))) = &result {
-            self.events.send(Event::TurnedAway { peer: target.url(), reason: reason.clone() });
+        if let Some(Err(failure @ (Failure::Refused(reason) | Failure::Unauthorized(reason)))) = &result {
+            let needs_token = matches!(failure, Failure::Unauthorized(_));
+            self.events.send_turned_away(target.url(), TurnedAway { reason: reason.clone(), needs_token });
         }
         Some(result.unwrap_or_else(|| Err(Failure::Other(NO_ANSWER.to_owned(), None))))
     }

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use sync_daemon_store::internal::supervisor::Supervisor;
 use tokio::sync::{Notify, watch};
 
-use super::connection::{Connector, Order};
+use super::connection::{Connector, Order, Orders};
 use super::{Member, Rotation, Source};
 use crate::net::address::Target;
 use crate::status::PeerStatus;
@@ -39,7 +39,13 @@ struct Entry {
     target: Target,
     source: Source,
     status: watch::Receiver<PeerStatus>,
-    orders: watch::Sender<Order>,
+    orders: watch::Sender<Orders>,
+}
+
+impl Entry {
+    fn order(&self, order: Order) {
+        self.orders.send_if_modified(|orders| orders.add(order));
+    }
 }
 
 impl State {
@@ -144,27 +150,27 @@ impl Dialed {
         }
         for entry in old {
             tracing::info!(peer = %entry.target.status().url, "removed a peer");
-            entry.orders.send_replace(Order::Leave);
+            entry.order(Order::Leave);
         }
     }
 
-    /// Connects to every peer again, with the current access token. Each old link stays until then.
-    pub(super) fn renew_links(&self) {
+    /// Gives an order to the task of every peer.
+    pub(super) fn order_all(&self, order: Order) {
         for entry in &self.state().entries {
-            entry.orders.send_replace(Order::Connect);
+            entry.order(order);
         }
     }
 
-    /// Ends the pause of each peer whose last attempt has failed.
+    /// Ends the pause or the rest of each peer that has no link.
     pub(super) fn redial_unconnected(&self) {
         for entry in self.state().entries.iter().filter(|entry| entry.status.borrow().error.is_some()) {
-            entry.orders.send_replace(Order::Connect);
+            entry.order(Order::Reconnect);
         }
     }
 
     fn dial(&self, target: Target, source: Source) -> Entry {
         let (report, status) = watch::channel(target.status());
-        let (orders, receiver) = watch::channel(Order::Connect);
+        let (orders, receiver) = watch::channel(Orders::FIRST);
         let place = self.connector.rotation.as_ref().map(Rotation::join);
         let task = self.connector.clone().stay_connected(target.clone(), place, report, receiver);
         // The task may end, when its peer is removed, so only a panic counts as its death.

@@ -37,6 +37,9 @@ pub(super) enum Failure {
     /// One side refuses the other, so waiting does not help.
     #[error("{0}")]
     Refused(String),
+    /// The peer refuses the access token, or wants one.
+    #[error("{0}")]
+    Unauthorized(String),
     /// Another cause, and the delay that a busy peer has asked for.
     #[error("{0}")]
     Other(String, Option<Duration>),
@@ -220,7 +223,9 @@ fn refused(reason: &str) -> Failure {
 }
 
 fn failure(error: &Error) -> Failure {
+    let is_unauthorized = matches!(error, Error::Http(reply) if reply.status() == StatusCode::UNAUTHORIZED);
     match (dial::refusal_reason(error), dial::retry_after(error)) {
+        (Some(reason), None) if is_unauthorized => Failure::Unauthorized(reason),
         (Some(reason), None) => Failure::Refused(reason),
         (reason, delay) => Failure::Other(reason.unwrap_or_else(|| dial::describe(error)), delay),
     }

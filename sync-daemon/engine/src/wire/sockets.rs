@@ -85,6 +85,12 @@ impl Sockets {
         }
     }
 
+    /// Waits until no connection is open.
+    pub(crate) async fn until_none(&self) {
+        // This holds the sender, so the channel cannot close.
+        let _ = self.open.subscribe().wait_for(|open| open.wires.is_empty()).await;
+    }
+
     /// Sends a close frame on every connection but those to keep, and waits at most this long for them to end.
     pub(crate) async fn close_except(&self, keep: &[Arc<Wire>], within: Duration) {
         let is_kept = |wire: &Arc<Wire>| keep.iter().any(|kept| Arc::ptr_eq(kept, wire));

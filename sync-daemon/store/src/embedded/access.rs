@@ -53,7 +53,10 @@ impl Access {
     ) -> Option<R> {
         let work = move || read(self.db());
         // A simulated machine has only one thread.
-        if cfg!(feature = "simulation") { Some(work()) } else { tokio::task::spawn_blocking(work).await.ok() }
+        if cfg!(feature = "simulation") {
+            return Some(work());
+        }
+        crate::platform::runtime::current().spawn_blocking(work).await.ok()
     }
 
     fn db(&self) -> &SharedDatabase {

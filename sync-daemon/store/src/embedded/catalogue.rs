@@ -179,7 +179,7 @@ mod tests {
     async fn wait_for(store: &Store, config: &Config, doc: &DocId, kind: Kind) {
         let catalogue = store.catalogue(usize::from(lane(doc)), config);
         while catalogue.find(doc).unwrap().is_none_or(|entry| entry.1 != kind) {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            crate::platform::runtime::sleep(Duration::from_millis(1)).await;
         }
     }
 
@@ -209,7 +209,7 @@ mod tests {
             let last = docs.last().unwrap().1.version().clone();
             let (doc, of) = (&docs.last().unwrap().0, usize::from(lane(&docs.last().unwrap().0)));
             while opened.store.catalogue(of, &config).find(doc).unwrap().is_none_or(|entry| entry.2 != last) {
-                tokio::time::sleep(Duration::from_millis(1)).await;
+                crate::platform::runtime::sleep(Duration::from_millis(1)).await;
             }
             let found = all(&opened.store, &config);
             assert!(has_totals(&opened.store, &config, "") && !has_totals(&opened.store, &config, "note"));

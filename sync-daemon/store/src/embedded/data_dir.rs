@@ -16,6 +16,7 @@ use redb::{BackendError, StorageBackend};
 
 use super::files::{self, Directory, LOG_FILES, TABLES, TEMPORARY};
 use super::state::lock;
+use crate::platform::fs::Claim;
 
 /// How many bytes at the start of a file are compared. They include the headers of redb and of the log.
 const HEAD_BYTES: usize = 320;
@@ -65,7 +66,10 @@ impl Directory for DataDir {
         let path = self.path.join(name);
         let opened = files::open_or_create(&path)?;
         let identity = (self.identify)(&opened.metadata()?);
+        // The log is open for as long as the store is, and is never replaced as the tables are.
+        let claim = (name == LOG_FILES[0]).then(|| Claim::of(&opened)).transpose()?;
         let file = Arc::new(OpenFile {
+            _claim: claim,
             identify: self.identify,
             disk: FileBackend::new(opened).map_err(io::Error::other)?,
             known: Mutex::new(Known { path, identity, head: Vec::new() }),
@@ -119,6 +123,7 @@ fn identity(file: &Metadata) -> Identity {
 #[derive(Debug)]
 struct OpenFile {
     disk: FileBackend,
+    _claim: Option<Claim>,
     identify: Identify,
     /// Locked while the start of the file changes.
     known: Mutex<Known>,

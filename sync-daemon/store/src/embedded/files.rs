@@ -83,6 +83,10 @@ pub(super) fn open(
 ) -> Result<(Database, Halves), Error> {
     // Two programs that create a store at the same time would remove each other's files.
     let _lock = dir.lock();
+    // A running store has claimed its log, which shows before anything is changed.
+    if dir.has(LOG_FILES[0]) {
+        dir.file(LOG_FILES[0])?;
+    }
     if dir.has(READY) {
         replace_damaged(dir)?;
     }
@@ -119,9 +123,12 @@ pub(super) fn check_exists(dir: &Path) -> Result<(), StartError> {
 /// The error for a store that cannot be opened.
 pub(super) fn start_error(dir: &Path, error: &Error) -> StartError {
     let path = dir.join(TABLES);
-    match error.downcast_ref::<DatabaseError>() {
-        Some(DatabaseError::DatabaseAlreadyOpen) => StartError::InUse { path },
-        _ => StartError::Store { path, reason: error.to_string() },
+    let is_locked = matches!(error.downcast_ref(), Some(DatabaseError::DatabaseAlreadyOpen));
+    let is_claimed = error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::WouldBlock);
+    if is_locked || is_claimed {
+        StartError::InUse { path }
+    } else {
+        StartError::Store { path, reason: error.to_string() }
     }
 }
 

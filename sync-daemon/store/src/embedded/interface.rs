@@ -117,7 +117,7 @@ impl Storage for Store {
     fn side_swap(&self, swap: Swap) -> Pending<'_, bool> {
         let (store, state) = (self.clone(), Arc::clone(&self.state));
         // A task of its own holds the lock until the end, even if the caller gives up.
-        let task = tokio::spawn(async move {
+        let task = platform::runtime::current().spawn(async move {
             let _turn = state.swap_lock(&swap.key).lock().await;
             if store.side_get(swap.space, &swap.key).await? != swap.old {
                 return Ok(false);

@@ -119,8 +119,9 @@ impl StoreState {
             && let Ok(turn) = Arc::clone(&self.looking).try_lock_owned()
         {
             let state = Arc::clone(self);
-            let look = tokio::task::spawn_blocking(move || (state.check_files(), turn));
-            let _ = tokio::time::timeout(LOOK_WITHIN, look).await;
+            let look =
+                crate::platform::runtime::current().spawn_blocking(move || (state.check_files(), turn));
+            let _ = crate::platform::runtime::timeout(LOOK_WITHIN, look).await;
         }
         self.health.failure()
     }

@@ -7,6 +7,9 @@ use std::fs::{DirBuilder, File};
 use std::io;
 use std::path::Path;
 
+#[cfg(unix)]
+use rustix::fs::{FlockOperation, flock};
+
 /// Creates a directory unless it exists. On Unix, only its owner can read it. On Windows it inherits the
 /// permissions of its parent.
 pub(crate) fn create_private_directory(dir: &Path) -> io::Result<()> {
@@ -25,7 +28,48 @@ pub(crate) fn lock_directory(dir: &Path) -> Option<File> {
     } else {
         File::open(dir)
     };
-    file.ok().filter(|file| file.lock().is_ok())
+    file.ok().filter(|file| wait_for_lock(file).is_ok())
+}
+
+/// The locks of the standard library are stubs on Android, so Unix calls `flock` itself.
+#[cfg(unix)]
+fn wait_for_lock(file: &File) -> io::Result<()> {
+    Ok(rustix::io::retry_on_intr(|| flock(file, FlockOperation::LockExclusive))?)
+}
+
+#[cfg(not(unix))]
+fn wait_for_lock(file: &File) -> io::Result<()> {
+    file.lock()
+}
+
+/// An exclusive lock on a file, which keeps a second store out of a directory where redb's own lock does nothing, as on Android.
+#[derive(Debug)]
+pub(crate) struct Claim(#[cfg(unix)] File);
+
+impl Claim {
+    /// Fails with [`io::ErrorKind::WouldBlock`] if the file is claimed, even by this process. A file system without locks
+    /// refuses nobody.
+    #[cfg(unix)]
+    pub(crate) fn of(file: &File) -> io::Result<Claim> {
+        match flock(file, FlockOperation::NonBlockingLockExclusive) {
+            Err(rustix::io::Errno::WOULDBLOCK) => Err(io::ErrorKind::WouldBlock.into()),
+            _ => file.try_clone().map(Claim),
+        }
+    }
+
+    /// On Windows, redb's lock is enough.
+    #[cfg(not(unix))]
+    pub(crate) fn of(_: &File) -> io::Result<Claim> {
+        Ok(Claim())
+    }
+}
+
+#[cfg(unix)]
+impl Drop for Claim {
+    fn drop(&mut self) {
+        // Closing the file is not enough while a child process that is being started has a copy of its descriptor.
+        let _ = flock(&self.0, FlockOperation::Unlock);
+    }
 }
 
 /// Returns once the files that were created, renamed or removed in a directory are durable under their names.

@@ -3,13 +3,17 @@
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
+use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Document, Input, Kind, Millis, Offloaded};
 use crdt::{Delta, VersionVector};
 use sync_daemon_store::internal::embedded::Store;
 use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{Guard, Record, Storage, Violation};
+use sync_daemon_store::internal::storage::shared::Predecessor;
+use sync_daemon_store::internal::storage::{Guard, Record, Violation};
 
 use super::offload::After;
+use super::repair::Repairs;
+use super::store::Append;
 use super::write_ahead::{Change, Outcome, Reply};
 use super::{Driver, LaneStore};
 use crate::event::Event;
@@ -75,59 +79,45 @@ impl Driver {
         }
     }
 
-    /// Passes the deltas of this burst to the store.
-    pub(super) async fn append_batch(&mut self) {
-        let typed = self.batch.take_typed();
+    /// Takes the deltas of the next document from the batch. Those of the `typed` documents may share a later commit.
+    pub(super) fn next_appends(&mut self, typed: &SortedSet<DocId>) -> Option<Vec<Append>> {
         if !self.has_store() {
-            return self.batch.discard();
+            self.batch.discard();
+            return None;
         }
-        while let Some(records) = self.batch.pop(&self.node) {
-            for record in records {
-                if typed.contains(&record.doc) {
-                    self.append_typed(record).await;
-                } else {
-                    // Only a guard can make this fail.
-                    let _ = self.append(record, None).await;
-                }
-            }
+        let mut appends = Vec::new();
+        for record in self.batch.pop(&self.node)? {
+            let is_typed = typed.contains(&record.doc);
+            appends.extend(self.prepare_append(record, None, is_typed));
         }
+        Some(appends)
     }
 
-    /// Passes the changes with guards to the store.
-    pub(super) async fn append_guarded(&mut self) {
-        for doc in self.write_ahead.take_unsent() {
-            let Some(guard) = self.write_ahead.guard(&doc) else { continue };
-            let seen = self.store.follower().map_or(0, |follower| follower.last_commit(&doc));
-            let guard = Box::new(Guard { seen, ..guard.clone() });
-            let appended = match self.write_ahead.guarded_record(&self.node, &doc) {
-                Some(record) => self.append(record, Some(guard)).await,
-                None => Err(Violation::Conflict),
-            };
-            if let Err(violation) = appended {
-                self.refuse_write_ahead(self.now(), &doc, violation);
-            }
-        }
+    /// The waiting change of a document, with its guard. A change that cannot be stored any more is refused.
+    pub(super) fn guarded_append(&mut self, doc: &DocId) -> Option<Append> {
+        let guard = self.write_ahead.guard(doc)?;
+        let seen = self.store.follower().map_or(0, |follower| follower.last_commit(doc));
+        let guard = Box::new(Guard { seen, ..guard.clone() });
+        let Some(record) = self.write_ahead.guarded_record(&self.node, doc) else {
+            self.refuse_write_ahead(self.now(), doc, Violation::Conflict);
+            return None;
+        };
+        self.prepare_append(record, Some(guard), false)
     }
 
-    /// Passes a delta to the store. See [`Storage::append`].
-    async fn append(&mut self, mut record: Record, guard: Option<Box<Guard>>) -> Result<(), Violation> {
+    /// Returns `None` for a delta that a shared store must not get now.
+    fn prepare_append(
+        &mut self,
+        mut record: Record,
+        guard: Option<Box<Guard>>,
+        is_typed: bool,
+    ) -> Option<Append> {
         self.stamp(&mut record);
-        match &mut self.store {
-            LaneStore::Memory => {}
-            LaneStore::Embedded { store, .. } => Storage::append(&*store, record, guard).await?,
-            LaneStore::Shared { follower, .. } => follower.append(record, guard).await,
-        }
-        Ok(())
-    }
-
-    async fn append_typed(&mut self, mut record: Record) {
-        self.stamp(&mut record);
-        match &mut self.store {
-            LaneStore::Memory => {}
-            LaneStore::Embedded { store, .. } => store.append_typed(record).await,
-            // Other members of a fleet get an edit only after its commit, so there it must not wait.
-            LaneStore::Shared { follower, .. } => follower.append(record, None).await,
-        }
+        let after = match self.store.follower_mut() {
+            Some(follower) => follower.predecessor_of_next(&record.doc, guard.is_some())?,
+            None => Predecessor::default(),
+        };
+        Some(Append { record, guard, is_typed, after })
     }
 
     fn stamp(&mut self, record: &mut Record) {
@@ -136,15 +126,16 @@ impl Driver {
         self.stamper.stamp(record, authors);
     }
 
-    /// Repairs what the embedded store has found damaged. Everything that the node has output must be with the store.
-    pub(super) async fn repair_store(&mut self) {
-        let LaneStore::Embedded { store, rewrites, .. } = &mut self.store else { return };
+    /// What the embedded store needs to repair its damage. Everything that the node has output must be with the store.
+    pub(super) fn take_repairs(&mut self) -> Option<Repairs> {
+        let LaneStore::Embedded { store, rewrites, .. } = &mut self.store else { return None };
+        let repairs = rewrites.take_repairs(&self.node, store, self.lane);
         // An offloaded document comes back by itself. An evicted one is loaded now, which quarantines it.
-        let absent = rewrites.rewrite_suspects(&self.node, store, self.lane).await;
-        for doc in absent {
+        for doc in rewrites.absent_suspects() {
             self.node.ensure(&doc);
             self.handle_outputs();
         }
+        Some(repairs)
     }
 
     /// Handles the commits and the failure that the embedded store has reported.

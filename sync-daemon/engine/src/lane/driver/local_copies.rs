@@ -12,14 +12,25 @@ use super::Driver;
 pub(super) struct LocalCopies {
     /// How many calls need each reserved prefix.
     held: SortedMap<String, usize>,
-    /// The forgotten documents that the store has not been told about, and who waits for that.
+    /// The forgotten documents that the store has not been told about.
     forgotten: Vec<DocId>,
+    /// Who waits until the store has been given everything.
     waiting: Vec<oneshot::Sender<()>>,
 }
 
 impl LocalCopies {
     pub(super) fn queue_forgetting(&mut self, doc: DocId) {
         self.forgotten.push(doc);
+    }
+
+    pub(super) fn take_forgotten(&mut self) -> Vec<DocId> {
+        std::mem::take(&mut self.forgotten)
+    }
+
+    pub(super) fn answer_waiting(&mut self) {
+        for reply in self.waiting.drain(..) {
+            let _ = reply.send(());
+        }
     }
 }
 
@@ -108,20 +119,11 @@ impl Driver {
         Ok(())
     }
 
-    /// Answers when the store has been told about all documents that were forgotten so far.
-    pub(crate) fn when_forgotten(&mut self) -> oneshot::Receiver<()> {
+    /// Answers when the store has been given all that the lane has done so far.
+    pub(crate) fn when_appended(&mut self) -> oneshot::Receiver<()> {
         let (reply, passed) = oneshot::channel();
         self.local.waiting.push(reply);
+        self.outbox.hurry();
         passed
-    }
-
-    /// Tells the store about the forgotten documents. This must precede their new deltas.
-    pub(super) async fn append_forgotten(&mut self) {
-        for doc in std::mem::take(&mut self.local.forgotten) {
-            if let Some(store) = self.store.embedded() {
-                store.forget(doc).await;
-            }
-        }
-        self.local.waiting.drain(..).for_each(|reply| _ = reply.send(()));
     }
 }

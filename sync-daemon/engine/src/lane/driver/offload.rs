@@ -74,11 +74,12 @@ pub(super) struct Offloader {
     /// Whom the ids of each offloaded document belong to.
     owners: SortedMap<DocId, Authors>,
     commands: mpsc::WeakSender<Command>,
+    is_app: bool,
 }
 
 impl Offloader {
-    pub(super) fn new(commands: mpsc::WeakSender<Command>) -> Self {
-        Offloader { slow: SortedMap::new(), owners: SortedMap::new(), commands }
+    pub(super) fn new(commands: mpsc::WeakSender<Command>, is_app: bool) -> Self {
+        Offloader { slow: SortedMap::new(), owners: SortedMap::new(), commands, is_app }
     }
 
     /// Makes the next job on a document run outside the lane.
@@ -119,10 +120,12 @@ impl Offloader {
     /// Records how long a job took, and returns its document and what is left to do.
     pub(super) fn finish(
         &mut self,
-        Finished { offloaded, took, after }: Finished,
+        Finished { mut offloaded, took, after }: Finished,
     ) -> (Offloaded<AnyDoc>, After) {
         self.owners.remove(offloaded.id());
-        if took < SLOW {
+        // A window would have to wait for its document, behind whatever else other threads are working on.
+        let is_shown = self.is_app && offloaded.doc_mut().is_watched();
+        if took < SLOW || is_shown {
             self.slow.remove(offloaded.id());
         } else {
             self.expect_slow(offloaded.id(), Queue::Long);

@@ -3,7 +3,7 @@
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, LinkId, Millis, Role};
 use crdt::{Dot, ReplicaId, Span, VersionVector};
-use sync_daemon_store::internal::embedded::{OutboxState, Store};
+use sync_daemon_store::internal::embedded::OutboxState;
 
 use super::membership::Membership;
 use super::{Clock, Node};
@@ -97,13 +97,15 @@ impl Outbox {
         }
     }
 
-    /// Sends the unsaved changes to the store.
-    pub(super) async fn flush(&mut self, store: Option<&Store>) {
+    /// Takes the changes that the store does not have yet.
+    pub(super) fn take_unsaved(&mut self) -> SortedMap<DocId, OutboxState> {
         self.flush_at = None;
-        let Some(store) = store else { return };
-        for (doc, state) in std::mem::take(&mut self.unsaved) {
-            store.append_outbox(doc, &state).await;
-        }
+        std::mem::take(&mut self.unsaved)
+    }
+
+    /// Makes the unsaved changes due at the end of this turn.
+    pub(super) fn hurry(&mut self) {
+        self.flush_at = self.flush_at.map(|_| 0);
     }
 
     /// The events of a document that came from others, or are on the disk of a daemon.

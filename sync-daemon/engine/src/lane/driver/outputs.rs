@@ -95,6 +95,10 @@ impl Driver {
             | Output::Answered { doc, .. } => {
                 self.waiters.mark_changed(doc.clone());
             }
+            // The handles of an app follow presence with waiters. Those of a daemon's rooms must not run for each caret.
+            Output::Presence { doc, .. } if self.node.config().role == Role::Client => {
+                self.waiters.mark_changed(doc.clone());
+            }
             Output::Hello { .. } => self.waiters.mark_all_changed(),
             Output::InStep { .. } => {
                 self.waiters.mark_all_changed();

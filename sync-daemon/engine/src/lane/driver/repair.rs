@@ -64,25 +64,37 @@ impl Rewrites {
         self.is_in_sync = true;
     }
 
-    /// Stores documents again that are damaged on disk but intact in memory, and tells the store when the lane has caught up.
-    /// Returns the suspects that are not in memory.
-    pub(super) async fn rewrite_suspects(&mut self, node: &Node, store: &Store, lane: usize) -> Vec<DocId> {
+    /// Takes the suspects that are intact in memory, to be stored again.
+    pub(super) fn take_repairs(&mut self, node: &Node, store: &Store, lane: usize) -> Repairs {
         self.suspects.extend(store.state.take_suspects(lane));
+        let mut rewrites = Vec::new();
         for (doc, why) in std::mem::take(&mut self.suspects) {
             match (node.kind(&doc), node.doc(&doc)) {
                 (None | Some(Kind::DELETED), _) => {}
                 (Some(kind), Some(held)) => {
                     let delta = Arc::new(held.delta_since(&VersionVector::new()));
-                    store.rewrite(Record { doc, kind, delta, stamp: None }, &why).await;
+                    rewrites.push((Record { doc, kind, delta, stamp: None }, why));
                 }
                 (Some(_), None) => drop(self.suspects.insert(doc, why)),
             }
         }
-        if std::mem::take(&mut self.is_in_sync) && store.state.health().has_damage() && is_caught_up(node) {
-            store.mark_caught_up(lane).await;
-        }
+        let has_caught_up =
+            std::mem::take(&mut self.is_in_sync) && store.state.health().has_damage() && is_caught_up(node);
+        Repairs { rewrites, caught_up: has_caught_up.then_some(lane) }
+    }
+
+    /// The suspects that are not in memory.
+    pub(super) fn absent_suspects(&self) -> Vec<DocId> {
         self.suspects.keys().cloned().collect()
     }
+}
+
+/// What a lane has to tell the embedded store about its damage.
+pub(super) struct Repairs {
+    /// Whole documents, each with the reason why its stored copy cannot be read.
+    pub(super) rewrites: Vec<(Record, String)>,
+    /// The number of the lane, if that has just caught up with a daemon.
+    pub(super) caught_up: Option<usize>,
 }
 
 fn own_events(node: &Node, doc: &DocId) -> u64 {

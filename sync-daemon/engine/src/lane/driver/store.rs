@@ -1,9 +1,12 @@
 //! [`LaneStore`]: a lane's store, with the state that only its kind needs.
 
+use std::sync::Arc;
+
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind, LinkId};
 use sync_daemon_store::internal::embedded::Store;
-use sync_daemon_store::internal::storage::Storage;
+use sync_daemon_store::internal::storage::shared::{Mailbox, Predecessor, SharedStore};
+use sync_daemon_store::internal::storage::{Guard, Record, Storage, Violation};
 
 use super::Node;
 use super::repair::Rewrites;
@@ -56,12 +59,13 @@ impl LaneStore {
         self.storage()?.failure()
     }
 
-    /// Waits until the store has news for the lane. With `&self`, the future would not be `Send`.
-    pub(super) async fn reported(&mut self, lane: usize) {
+    pub(super) fn queue(&self, lane: usize) -> StoreQueue {
         match self {
-            Self::Memory => std::future::pending().await,
-            Self::Embedded { store, .. } => store.state.changed(lane).await,
-            Self::Shared { follower, .. } => follower.mailbox().arrived().await,
+            Self::Memory => StoreQueue::Memory,
+            Self::Embedded { store, .. } => StoreQueue::Embedded { store: store.clone(), lane },
+            Self::Shared { follower, .. } => {
+                StoreQueue::Shared { store: follower.shared_store(), mailbox: Arc::clone(follower.mailbox()) }
+            }
         }
     }
 
@@ -88,5 +92,52 @@ impl LaneStore {
             }
             Self::Shared { follower, .. } => follower.is_wholly_damaged(node, doc),
         }
+    }
+}
+
+/// A delta on its way to the store.
+pub(super) struct Append {
+    pub(super) record: Record,
+    pub(super) guard: Option<Box<Guard>>,
+    /// Whether it may [share a later commit](Store::append_typed).
+    pub(super) is_typed: bool,
+    /// The commit that a shared store must have first.
+    pub(super) after: Predecessor,
+}
+
+/// The calls of a lane's store that wait. The lane's task makes them without holding the driver.
+pub(super) enum StoreQueue {
+    Memory,
+    Embedded { store: Store, lane: usize },
+    Shared { store: Arc<dyn SharedStore>, mailbox: Arc<Mailbox> },
+}
+
+impl StoreQueue {
+    pub(super) fn embedded(&self) -> Option<&Store> {
+        if let Self::Embedded { store, .. } = self { Some(store) } else { None }
+    }
+
+    /// Waits until the store has news for the lane.
+    pub(super) async fn reported(&self) {
+        match self {
+            Self::Memory => std::future::pending().await,
+            Self::Embedded { store, lane } => store.state.changed(*lane).await,
+            Self::Shared { mailbox, .. } => mailbox.arrived().await,
+        }
+    }
+
+    /// Passes a delta to the store. See [`Storage::append`].
+    pub(super) async fn append(
+        &self,
+        Append { record, guard, is_typed, after }: Append,
+    ) -> Result<(), Violation> {
+        match self {
+            Self::Memory => {}
+            Self::Embedded { store, .. } if is_typed => store.append_typed(record).await,
+            Self::Embedded { store, .. } => Storage::append(store, record, guard).await?,
+            // Other members of a fleet get an edit only after its commit, so there it must not wait for a later one.
+            Self::Shared { store, .. } => store.append_after(record, guard, after).await,
+        }
+        Ok(())
     }
 }

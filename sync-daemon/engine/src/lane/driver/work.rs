@@ -209,7 +209,12 @@ impl Driver {
     }
 
     /// Returns a document to the node, unless there is more to do. Returns its name if it is back.
-    fn continue_after(&mut self, now: Millis, offloaded: Offloaded<AnyDoc>, after: After) -> Option<DocId> {
+    pub(super) fn continue_after(
+        &mut self,
+        now: Millis,
+        offloaded: Offloaded<AnyDoc>,
+        after: After,
+    ) -> Option<DocId> {
         let id = offloaded.id().clone();
         let answer = match after {
             After::WriteAhead(change, reply) => {

@@ -51,7 +51,7 @@ impl StoreState {
     ) -> Result<Option<Vec<u8>>, PeerError> {
         let (reply, value) = oneshot::channel();
         if self.lookups().push(Lookup { space, key: key.to_vec(), reply }) {
-            tokio::spawn(Arc::clone(self).answer_lookups());
+            crate::platform::runtime::current().spawn(Arc::clone(self).answer_lookups());
         }
         value.await.map_err(|_| PeerError::Stopped)?
     }

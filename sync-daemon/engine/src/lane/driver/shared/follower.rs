@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use sync_daemon_store::internal::storage::shared::{
     Failure, Loaded, Mailbox, Page, Predecessor, Report, SharedStore, Signal, Topic, Update, Want,
 };
-use sync_daemon_store::internal::storage::{Guard, Read, Record};
+use sync_daemon_store::internal::storage::{Read, Record};
 use sync_daemon_store::internal::throttle::warn_throttled;
 use tokio::sync::oneshot;
 
@@ -160,8 +160,12 @@ impl Follower {
         &*self.store
     }
 
-    pub(in crate::lane::driver) fn mailbox(&self) -> &Mailbox {
+    pub(in crate::lane::driver) fn mailbox(&self) -> &Arc<Mailbox> {
         &self.mailbox
+    }
+
+    pub(in crate::lane::driver) fn shared_store(&self) -> Arc<dyn SharedStore> {
+        Arc::clone(&self.store)
     }
 
     pub(in crate::lane::driver) fn deadline(&self) -> Millis {
@@ -211,19 +215,21 @@ impl Follower {
         self.wanted.entry(doc.clone()).or_default().refreshes.extend(waiting);
     }
 
-    /// Queues a delta. That of a doubted document is left to the comparison, and its guard is refused as outdated.
-    pub(in crate::lane::driver) async fn append(&mut self, record: Record, guard: Option<Box<Guard>>) {
-        let doc = &record.doc;
+    /// Notes that a delta of a document is about to be stored, and returns the commit that it follows. The delta of a doubted
+    /// document is left to the comparison and gets `None`, unless it has a guard, which the store refuses as outdated.
+    pub(in crate::lane::driver) fn predecessor_of_next(
+        &mut self,
+        doc: &DocId,
+        has_guard: bool,
+    ) -> Option<Predecessor> {
         self.set.mark_written(doc);
         if self.set.awaits_head(doc) {
             self.want(doc);
         }
-        if !self.set.is_doubted(doc) {
-            let after = Predecessor::new(self.generation(), self.set.seq(doc));
-            self.store.append_after(record, guard, after).await;
-        } else if guard.is_some() {
-            self.store.append_after(record, guard, Predecessor::default()).await;
+        if self.set.is_doubted(doc) {
+            return has_guard.then(Predecessor::default);
         }
+        Some(Predecessor::new(self.generation(), self.set.seq(doc)))
     }
 
     pub(super) fn is_doubted(&self, doc: &DocId) -> bool {
@@ -331,7 +337,7 @@ impl Follower {
     }
 
     /// Takes no more reports, and tells the store if edits are left that only this lane could have queued again.
-    pub(super) fn close(&self, node: &Node) {
+    pub(in crate::lane::driver) fn close(&self, node: &Node) {
         let is_outdated =
             self.mailbox.close().iter().any(|(_, report)| matches!(report, Report::Outdated(..)));
         // The store itself reports the deltas that are still in its queue.

@@ -4,22 +4,14 @@
 //! fetches the stored version, and queues one delta from there to what it has. That delta includes the edits that were
 //! waiting for the store, so no commit goes ahead of its predecessors.
 
-use std::time::Duration;
-
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind, Millis};
 use sync_daemon_store::internal::platform;
 use sync_daemon_store::internal::storage::Violation;
-use tokio::time::{Instant, timeout};
 
 use super::working_set::Stored;
 use crate::lane::driver::write_ahead::Resend;
 use crate::lane::driver::{Driver, LaneStore};
-use crate::wire::Haste;
-
-/// How long a stopping lane waits for the store, and how often it looks at its timers meanwhile.
-const STOP_WITHIN: Duration = Duration::from_secs(5);
-const STOP_TICK: Duration = Duration::from_millis(50);
 
 impl Driver {
     /// Writes under a new id from now on. The store may lack events of the old one that others still have, and their
@@ -138,23 +130,14 @@ impl Driver {
         }
     }
 
-    /// Waits briefly until the store has all edits, because only the lane can queue them again in a new generation.
-    pub(in crate::lane::driver) async fn finish_storing(&mut self) {
-        let deadline = Instant::now() + STOP_WITHIN;
-        while Instant::now() < deadline
-            && let Some(follower) = self.store.follower_mut()
-        {
-            let awaited = follower.unsettled(&self.node);
-            if awaited.is_empty() {
-                break;
-            }
-            follower.read_back(&self.node, awaited);
-            let _ = timeout(STOP_TICK, self.store.reported(self.lane)).await;
-            self.handle_reports(self.now());
-            self.flush(Haste::Prompt).await;
+    /// Asks the store about the edits that it has not confirmed yet. Returns whether there are any.
+    pub(in crate::lane::driver) fn read_back_unsettled(&mut self) -> bool {
+        let Some(follower) = self.store.follower_mut() else { return false };
+        let awaited = follower.unsettled(&self.node);
+        if awaited.is_empty() {
+            return false;
         }
-        if let Some(follower) = self.store.follower() {
-            follower.close(&self.node);
-        }
+        follower.read_back(&self.node, awaited);
+        true
     }
 }

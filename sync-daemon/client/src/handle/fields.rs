@@ -1,0 +1,108 @@
+//! Opens the text fields of a [`Handle`].
+
+use std::sync::Arc;
+
+use crdt::Doc;
+use crdt::doc::{Scalar, Value};
+
+use super::Handle;
+use crate::error::HandleError;
+use crate::field::{Place, Source, TextField, records_with};
+use crate::options::Content;
+
+impl<T: Content> Handle<T> {
+    /// Opens the text at a JSON pointer for a text box. The shape must declare it as a text. The field stays with that text,
+    /// wherever its record moves.
+    ///
+    /// An index means the element that is there now, which may not be the one that the user has clicked. For a text in a list,
+    /// prefer [`record_field`](Self::record_field).
+    ///
+    /// # Errors
+    /// [`HandleError::NoField`], and those of [`Immediate::read`](super::Immediate::read).
+    ///
+    /// ```
+    #[doc = include_str!("../doctest.txt")]
+    /// let mut body = note.field("/body")?;
+    /// body.replace(0..0, "Bring a tent.")?;
+    /// assert_eq!(note.get()?.body, "Bring a tent.");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn field(&self, path: &str) -> Result<TextField, HandleError> {
+        self.open_field(path, || Ok(self.binding().view().stored_path(path)))
+    }
+
+    /// Like [`field`](Self::field), for the text at `path` inside the record that has `id` under `key`.
+    ///
+    /// # Errors
+    /// Those of [`field`](Self::field). It is also an error if several records have the id and such a text.
+    ///
+    /// ```
+    #[doc = include_str!("../doctest.txt")]
+    /// note.now().update(|note| Ok(note.items.push(Item { id: "i1".into(), text: "Tent".into() })))?;
+    /// assert_eq!(note.record_field("id", "i1", "/text")?.text(), "Tent");
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn record_field(
+        &self,
+        key: &str,
+        id: impl Into<Scalar>,
+        path: &str,
+    ) -> Result<TextField, HandleError> {
+        let id = Value::Scalar(id.into());
+        let no_field = |reason| HandleError::NoField { path: path.to_owned(), reason };
+        self.open_field(path, || {
+            let records = self.records_with(key, &id)?;
+            let mut pointers = Vec::from_iter(records.into_iter().map(|record| record + path));
+            // Records of other types may have the same id.
+            if pointers.len() > 1 {
+                pointers.retain(|pointer| self.binding().options().is_text(pointer));
+            }
+            let pointer = pointers.pop().ok_or_else(|| no_field("no record has this id and such a text"))?;
+            if pointers.is_empty() { Ok(pointer) } else { Err(no_field("several records have this id")) }
+        })
+    }
+
+    /// The stored pointers of all maps that have `id` under `key`.
+    #[doc(hidden)]
+    pub fn records_with(&self, key: &str, id: &Value) -> Result<Vec<String>, HandleError> {
+        self.with_value(|value| records_with(value, key, id))
+    }
+
+    /// `find` returns the stored pointer. It runs while nothing can change the document.
+    fn open_field(
+        &self,
+        path: &str,
+        find: impl FnOnce() -> Result<String, HandleError>,
+    ) -> Result<TextField, HandleError> {
+        let no_field = |reason| HandleError::NoField { path: path.to_owned(), reason };
+        let place = self.now().read(|doc| {
+            if !path.starts_with('/') {
+                return Err(no_field("a path starts with a slash"));
+            }
+            let pointer = find()?;
+            // Otherwise another device would write the whole string over what is typed here.
+            if !self.binding().options().is_text(&pointer) && doc.text(&pointer).is_none() {
+                return Err(no_field("the shape does not declare a text there"));
+            }
+            Place::of(doc, &pointer).map_err(no_field)
+        })??;
+        TextField::open(Arc::new(self.clone()), place, self.watch())
+    }
+}
+
+impl<T: Content> Source for Handle<T> {
+    fn generation(&self) -> u64 {
+        self.binding().generation()
+    }
+
+    fn read(&self, read: &mut dyn FnMut(&Doc) -> Result<(), HandleError>) -> Result<(), HandleError> {
+        self.now().read(read)?
+    }
+
+    fn edit(
+        &self,
+        edit: &mut dyn FnMut(&mut Doc, u64) -> Result<(), HandleError>,
+    ) -> Result<(), HandleError> {
+        self.now().edit(edit)?
+    }
+}
