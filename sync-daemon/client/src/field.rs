@@ -22,7 +22,8 @@ use crdt::{Doc, Replicated};
 use data_encoding::BASE64;
 use tokio::sync::watch;
 
-pub(crate) use self::place::{Place, records_with};
+pub(crate) use self::place::Place;
+pub use self::place::records_with;
 use self::shown::{Shown, Splice, typed_splices};
 pub use self::unit::Unit;
 use crate::error::HandleError;

@@ -73,6 +73,8 @@ pub use sync_daemon_store::internal::version_token::{BadVersionToken, VersionTok
 pub use crate::client::Client;
 pub use crate::config::ClientConfig;
 pub use crate::error::{Abort, HandleError};
+#[doc(hidden)]
+pub use crate::field::records_with;
 pub use crate::field::{Selection, TextChange, TextField, Unit};
 pub use crate::handle::{AttachmentRef, Handle, Immediate, Listener};
 pub use crate::open_as::OpenAs;

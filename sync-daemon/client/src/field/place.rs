@@ -119,7 +119,7 @@ fn in_list<R>(list: &mut ListMut<'_>, steps: &[Step], edit: impl FnOnce(&mut Tex
 }
 
 /// The pointers of all maps that have `id` under `key`.
-pub(crate) fn records_with(value: &Value, key: &str, id: &Value) -> Vec<String> {
+pub fn records_with(value: &Value, key: &str, id: &Value) -> Vec<String> {
     // Only the pointers of the few matches are built, on the way back from them.
     let mut found = Vec::new();
     match value {

@@ -51,7 +51,7 @@ impl<T: Content> Handle<T> {
         let id = Value::Scalar(id.into());
         let no_field = |reason| HandleError::NoField { path: path.to_owned(), reason };
         self.open_field(path, || {
-            let records = self.records_with(key, &id)?;
+            let records = self.with_value(|value| records_with(value, key, &id))?;
             let mut pointers = Vec::from_iter(records.into_iter().map(|record| record + path));
             // Records of other types may have the same id.
             if pointers.len() > 1 {
@@ -62,19 +62,14 @@ impl<T: Content> Handle<T> {
         })
     }
 
-    /// The stored pointers of all maps that have `id` under `key`.
+    /// `find` returns the stored pointer. It runs while nothing can change the document. `path` is for the errors.
     #[doc(hidden)]
-    pub fn records_with(&self, key: &str, id: &Value) -> Result<Vec<String>, HandleError> {
-        self.with_value(|value| records_with(value, key, id))
-    }
-
-    /// `find` returns the stored pointer. It runs while nothing can change the document.
-    fn open_field(
+    pub fn open_field<E: From<HandleError>>(
         &self,
         path: &str,
-        find: impl FnOnce() -> Result<String, HandleError>,
-    ) -> Result<TextField, HandleError> {
-        let no_field = |reason| HandleError::NoField { path: path.to_owned(), reason };
+        find: impl FnOnce() -> Result<String, E>,
+    ) -> Result<TextField, E> {
+        let no_field = |reason| E::from(HandleError::NoField { path: path.to_owned(), reason });
         let place = self.now().read(|doc| {
             if !path.starts_with('/') {
                 return Err(no_field("a path starts with a slash"));
@@ -86,7 +81,7 @@ impl<T: Content> Handle<T> {
             }
             Place::of(doc, &pointer).map_err(no_field)
         })??;
-        TextField::open(Arc::new(self.clone()), place, self.watch())
+        Ok(TextField::open(Arc::new(self.clone()), place, self.watch())?)
     }
 }
 

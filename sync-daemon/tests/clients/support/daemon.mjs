@@ -103,7 +103,7 @@ export class Daemon {
     })
     const [, port] = await until('the daemon is ready', () => {
       if (!running.has(child)) throw new Error(`the daemon exited:\n${this.log}`)
-      return /ready at ws:\/\/127\.0\.0\.1:(\d+)\s/.exec(this.log.slice(logStart))
+      return /ready at wss?:\/\/127\.0\.0\.1:(\d+)\s/.exec(this.log.slice(logStart))
     })
     this.port = fixedPort || Number(port)
   }

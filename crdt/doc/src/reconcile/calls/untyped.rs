@@ -1,6 +1,8 @@
 //! The steps of [`update`](MapMut::update) and [`update_from`](MapMut::update_from) for languages that have types of their
 //! own, and pass plain values.
 
+use serde::Serialize;
+
 use super::put;
 use crate::api::edit::MapMut;
 use crate::matching::ids::IdScope;
@@ -22,7 +24,18 @@ impl Reading {
     /// # Errors
     /// A rule of the shape cannot apply.
     pub fn new(value: &Value, shape: &Shape) -> Result<Self, ValueError> {
-        let mut node = Node::of_value(value);
+        Reading::of_node(Node::of_value(value), shape)
+    }
+
+    /// Like [`new`](Self::new), for a value that marks some of its parts itself, as an atomic struct does.
+    ///
+    /// # Errors
+    /// The value cannot be serialized, or a rule of the shape cannot apply.
+    pub fn of_serialized(value: &impl Serialize, shape: &Shape) -> Result<Self, ValueError> {
+        Reading::of_node(to_node(value)?, shape)
+    }
+
+    fn of_node(mut node: Node, shape: &Shape) -> Result<Self, ValueError> {
         shape.apply_at(&mut node, &Vec::new)?;
         Ok(Reading(node, shape.id_scope()))
     }
