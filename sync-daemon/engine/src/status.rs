@@ -199,7 +199,7 @@ pub enum Phase {
 /// The sync state of a peer, for an app to show to its user.
 ///
 /// The numbers count edits: one for each call of `Peer::transact` or `Peer::edit`,
-/// however much it wrote, unless that was nothing. An app with a store counts the same after a restart; if it was killed, its edits
+/// however much it wrote, unless that was nothing or initial content. An app with a store counts the same after a restart; if it was killed, its edits
 /// of a document during the last second count as one. A daemon does not know where edits end: it counts one for each document and
 /// author.
 ///

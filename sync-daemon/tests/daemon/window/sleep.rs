@@ -114,6 +114,23 @@ async fn a_token_is_asked_for_and_used_at_once() {
 }
 
 #[tokio::test]
+async fn initial_content_is_no_edit_of_a_viewer() {
+    let hub = Peer::start(PeerConfig { keys: Some(keys()), ..daemon("hub", &[]) }).await.unwrap();
+    let (phone, _board) = open(config(Some(url(&hub)), None)).await;
+    assert_eq!(phone.progress().await.unwrap().unsynced, 0);
+
+    let reader = sync_daemon::Grant { write: Vec::new(), read: vec!["*".into()], ..writer("ada") };
+    phone.set_access_token(credentials(&reader).access_token);
+    let synced = async {
+        while phone.progress().await.unwrap().phase != Phase::Synced {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    within("the viewer is in sync", synced).await;
+    phone.shutdown().await.unwrap();
+}
+
+#[tokio::test]
 async fn an_authority_can_be_given_as_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let certified = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();

@@ -1,5 +1,6 @@
 //! [`Outbox`]: tracks which of an app's edits have not reached other peers yet.
 
+use crdt::doc::is_derived_id;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, LinkId, Millis, Role};
 use crdt::{Dot, ReplicaId, Span, VersionVector};
@@ -155,11 +156,20 @@ impl Outbox {
             let known = links.iter().filter_map(|link| node.peer_version(*link, name));
             let theirs = links.iter().filter_map(|link| node.peer_durable(*link, name));
             let theirs = joined(theirs.chain(self.remote_version(name)));
-            let waits = lacking(&joined(known.chain([&theirs])));
+            let sent = joined(known.chain([&theirs]));
+            let is_sent = sent.covers(version);
+            let is_stranded = !is_sent && membership.is_stranded(node, name, true);
+            // Every app writes the initial content for itself, even one that may only read, so that is no edit of its user.
+            let initial: VersionVector =
+                version.iter().filter(|(author, _)| is_app(node) && is_derived_id(*author)).collect();
+            let waits = lacking(&sent.merged(&initial));
             unsynced += waits;
-            stranded += if waits > 0 && membership.is_stranded(node, name, true) { waits } else { 0 };
+            stranded += if is_stranded { waits } else { 0 };
+            // It is still waited for wherever it can be delivered.
+            all &= is_sent || is_stranded;
             let own = node.durable(name).filter(|_| has_store);
-            undurable += lacking(&joined(own.into_iter().chain([&theirs])));
+            let undeliverable = is_stranded.then_some(&initial);
+            undurable += lacking(&joined(own.into_iter().chain([&theirs]).chain(undeliverable)));
             all &= !wanted.includes(name) || links.iter().any(|link| node.is_synced(*link, name));
         }
         LaneProgress { connected, linked: !links.is_empty(), synced: all, unsynced, stranded, undurable }
