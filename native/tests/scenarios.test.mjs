@@ -137,7 +137,7 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     await app.writeSample()
     await sync()
     assert.deepEqual(doc.get('sample'), SAMPLE)
-    assert.deepEqual((await daemon.get(NAME)).sample, JSON.parse(readFileSync(new URL('sample.json', import.meta.url))))
+    assert.deepEqual((await daemon.read(NAME)).sample, JSON.parse(readFileSync(new URL('sample.json', import.meta.url))))
   })
 
   test('they are read as in JavaScript, also with an absent key and another form of a date', async t => {
@@ -247,7 +247,7 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     await sync()
     await app.showCaret('Ada')
     const notes = board.at('todo').at(0).at('notes')
-    const ada = await until('Ada is there', () => [...doc.presence.peers.values()].find(({ name }) => name === 'Ada'))
+    const ada = await until('Ada is there', () => [...doc.presence.peers().values()].find(({ name }) => name === 'Ada'))
     assert.equal(notes.position(ada.cursor), '🦊👋'.length)
 
     // A state of another form must not hide the others.
@@ -256,7 +256,7 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     doc.presence.update({ name: 'Bob', cursor: notes.cursor('🦊👋 te'.length) })
     assert.equal(await app.waitCaret('Bob'), '🦊👋 te')
     await app.leave()
-    await until('Ada has left', () => ![...doc.presence.peers.values()].some(({ name }) => name === 'Ada'))
+    await until('Ada has left', () => ![...doc.presence.peers().values()].some(({ name }) => name === 'Ada'))
   })
 
   test('attachments cross in both directions', async t => {
@@ -307,6 +307,23 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     await fails(first.setTitle('late'), 'deleted')
     assert.equal(await first.reuseName('trips/a'), true)
     await eventually(async () => (await first.get()).title, '')
+  })
+
+  test('unsent edits of a document that somebody has deleted can be recovered', async t => {
+    const { url: server } = await Daemon.start(t)
+    const [app, colleague] = [await startApp(t, language, { server }), await startApp(t, language, { server })]
+    await colleague.setTitle('shared')
+    await eventually(async () => (await app.get()).title, 'shared')
+    await app.suspend()
+    await app.setTitle('an afternoon of work')
+    await app.closeDocument()
+    await colleague.delete(NAME)
+    await colleague.subscribe('boards/')
+
+    await app.resume()
+    await until('the deletion has arrived', async () => (await app.list('boards/')).length === 0)
+    assert.deepEqual(await app.takeDroppedCopies(), [{ name: NAME, title: 'an afternoon of work' }])
+    assert.deepEqual(await app.takeDroppedCopies(), [])
   })
 
   test('bad input is an error of the language, and writes nothing', async t => {
@@ -417,6 +434,17 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     await app.resume()
     await app.waitStatus('canWrite', false)
     await fails(app.waitSynced(), 'refused', /may not write/)
+  })
+
+  test('a viewer has nothing to send, and a wait for refused edits fails', async t => {
+    const { daemon, sign } = await daemonWithKeys(t)
+    const tokenFile = join(newDirectory(t), 'token')
+    writeFileSync(tokenFile, sign({ read: ['*'] }))
+    const app = await startApp(t, language, { server: daemon.url, tokenFile })
+    await app.subscribe('boards/')
+    assert.deepEqual(await app.clientStatus(), { isConnected: true, unsentEdits: 0, error: null })
+    await app.setTitle('not allowed')
+    await fails(app.subscribe('boards/'), 'refused', /may not write/)
   })
 
   test('a second client on a directory is refused, in the same process and in another', async t => {

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Interest};
 use serde_json::json;
-use sync_daemon_client::{AccessToken, Client, ClientConfig, DocQuery, Phase};
+use sync_daemon_client::{AccessToken, Client, ClientConfig, DocQuery, DroppedCopy, Phase};
 
 use crate::closable::Closable;
 use crate::content::Content;
@@ -150,6 +151,30 @@ impl RawClient {
         whole(forget).await
     }
 
+    /// The deleted documents in which this device had unsent edits, as the JSON of `[{id, name, value, droppedAt}]`.
+    pub async fn dropped_copies(&self) -> Result<String> {
+        let client = self.client()?;
+        let list = async move {
+            let mut listed = Vec::new();
+            for DroppedCopy { name, id, dropped_ms, .. } in client.dropped_copies("").await? {
+                let copy = client.read_dropped_copy(&name.parse()?, &id).await?;
+                if let Some(doc) = copy.as_ref().and_then(AnyDoc::as_doc) {
+                    let value = doc.value().to_json()?;
+                    listed.push(json!({"id": id, "name": name, "value": value, "droppedAt": dropped_ms}));
+                }
+            }
+            Ok(serde_json::to_string(&listed)?)
+        };
+        stoppable(None, list).await
+    }
+
+    /// Removes a dropped copy for good, and returns whether it existed.
+    pub async fn discard_dropped_copy(&self, name: String, id: String) -> Result<bool> {
+        let client = self.client()?;
+        let name: DocId = name.parse()?;
+        whole(async move { Ok(client.discard_dropped_copy(&name, &id).await?) }).await
+    }
+
     /// The JSON of `{isConnected, isSynced, unsentEdits, error}`.
     pub async fn status(&self) -> Result<String> {
         let client = self.client()?;
@@ -172,10 +197,17 @@ impl RawClient {
     pub async fn wait_synced(&self, stop: Option<Arc<RawStop>>) -> Result<()> {
         let client = self.client()?;
         let wait = async move {
-            while client.progress().await?.phase != Phase::Synced {
+            loop {
+                let progress = client.progress().await?;
+                if progress.phase == Phase::Synced {
+                    return Ok(());
+                }
+                // This call fails with the reason why the daemon does not take an edit.
+                if progress.stranded > 0 {
+                    client.is_delivered().await?;
+                }
                 tokio::time::sleep(PROGRESS_CHECK).await;
             }
-            Ok(())
         };
         stoppable(stop, wait).await
     }

@@ -308,7 +308,11 @@ async fn a_reference_to_an_attachment_is_replaced_as_a_whole() {
     let mut containers = Vec::new();
     for content in [b"<a/>", b"<b/>"] {
         let reference = shared.document.attach(content.into(), "image/svg+xml".into()).await.unwrap();
-        let card = OldCard { id: "a".into(), photo: serde_json::from_str(&reference).unwrap(), ..OldCard::default() };
+        let card = OldCard {
+            id: "a".into(),
+            photo: serde_json::from_str(&reference).unwrap(),
+            ..OldCard::default()
+        };
         let after = Board { todo: vec![card], done: Vec::new() };
         shared.root.begin(true).unwrap().commit(to_json(&before), to_json(&after)).unwrap();
         shared.converge().await;

@@ -19,7 +19,7 @@ from ._errors import (
 )
 from ._field import Field
 from ._part import Part
-from ._records import Attachment, ClientStatus, Hidden, Overlap, Selection, Status, TextChange, Trashed
+from ._records import Attachment, ClientStatus, DroppedCopy, Hidden, Overlap, Selection, Status, TextChange, Trashed
 from ._shape import Shape
 from ._stream import Stream
 
@@ -34,6 +34,7 @@ __all__ = [
     "ClosedError",
     "DeletedError",
     "Document",
+    "DroppedCopy",
     "ExistsError",
     "Field",
     "Hidden",

@@ -9,7 +9,7 @@ from typing import Self, TypeVar
 from ._client import AsyncClient
 from ._document import AsyncDocument, BaseDocument, FilePath
 from ._loop import block_on
-from ._records import Attachment, ClientStatus
+from ._records import Attachment, ClientStatus, DroppedCopy
 from ._shape import NO_RULES, Shape
 
 T = TypeVar("T")
@@ -111,6 +111,14 @@ class Client:
     def forget(self, name: str) -> None:
         """Drops this device's copy of a document. Raises `BusyError` while it is open, subscribed or unsent."""
         block_on(self._async.forget(name))
+
+    def dropped_copies(self) -> builtins.list[DroppedCopy]:
+        """The deleted documents in which this device had unsent edits. They stay until they are discarded."""
+        return block_on(self._async.dropped_copies())
+
+    def discard_dropped_copy(self, copy: DroppedCopy) -> bool:
+        """Removes a dropped copy for good, and returns whether it existed."""
+        return block_on(self._async.discard_dropped_copy(copy))
 
     def status(self) -> ClientStatus:
         """The state of the connection, and of all documents together."""

@@ -11,11 +11,12 @@ from ._document import AsyncDocument, FilePath
 from ._errors import ClosedError, translated
 from ._exit import open_clients
 from ._ffi.sync_daemon_ffi import RawClient, RawOptions, start_raw_client
-from ._records import ClientStatus
+from ._records import ClientStatus, DroppedCopy
 from ._shape import NO_RULES, Shape, raw_rules
 
 T = TypeVar("T")
 
+_DROPPED = Codec[list[DroppedCopy]](list[DroppedCopy])
 _STATUS = Codec[ClientStatus](ClientStatus)
 
 
@@ -112,6 +113,16 @@ class AsyncClient:
         """Drops this device's copy of a document. Raises `BusyError` while it is open, subscribed or unsent."""
         with translated:
             await self._raw.forget(name)
+
+    async def dropped_copies(self) -> builtins.list[DroppedCopy]:
+        """The deleted documents in which this device had unsent edits. They stay until they are discarded."""
+        with translated:
+            return _DROPPED.decode(await self._raw.dropped_copies())
+
+    async def discard_dropped_copy(self, copy: DroppedCopy) -> bool:
+        """Removes a dropped copy for good, and returns whether it existed."""
+        with translated:
+            return await self._raw.discard_dropped_copy(copy.name, copy.id)
 
     async def status(self) -> ClientStatus:
         """The state of the connection, and of all documents together."""

@@ -70,6 +70,20 @@ class Trashed:
 
 
 @dataclass(frozen=True)
+class DroppedCopy:
+    """The last content of a document that somebody deleted while this device had unsent edits of it."""
+
+    id: str
+    """Tells the copies of one name apart."""
+    name: str
+    """The name that the document had."""
+    value: Any
+    """The content as dicts and lists."""
+    dropped_at: datetime = field(metadata={"key": "droppedAt"})
+    """When the deletion arrived."""
+
+
+@dataclass(frozen=True)
 class Overlap:
     """A part that both a form and somebody else have changed. A value is `None` if there is no such part."""
 

@@ -148,6 +148,14 @@ class App:
     async def forget(self, name):
         await self.client.forget(name)
 
+    async def takeDroppedCopies(self):
+        """Discards the dropped copies, and returns their names and titles."""
+        taken = []
+        for copy in await self.client.dropped_copies():
+            taken.append({"name": copy.name, "title": copy.value["title"]})
+            await self.client.discard_dropped_copy(copy)
+        return taken
+
     # The document.
 
     async def open(self, name):

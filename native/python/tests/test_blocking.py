@@ -35,7 +35,8 @@ def server(tmp_path):
 
 
 def run_python(*arguments):
-    done = subprocess.run([sys.executable, *arguments], capture_output=True, text=True, timeout=120, check=False)
+    # Without -P, the example would import the sources beside it, which lack the generated module.
+    done = subprocess.run([sys.executable, "-P", *arguments], capture_output=True, text=True, timeout=120, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
 
