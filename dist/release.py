@@ -2,6 +2,7 @@
 """Builds the files of a release for this machine's platform. docs/installing.md describes them."""
 
 import argparse
+import base64
 import hashlib
 import json
 import os
@@ -16,6 +17,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 ADAPTERS = ROOT / "crdt/kit/adapters"
+NATIVE = ROOT / "native"
 TEMPLATES = ROOT / "dist/npm"
 
 # The files that dist/npm/crdt-fuzz.json exports.
@@ -36,6 +38,13 @@ PLATFORMS = {
 
 # The oldest glibc on which a portable release runs. docs/installing.md and the release workflow name it too.
 GLIBC = "2.28"
+
+# The name of the library of native/ffi, by operating system.
+NATIVE_LIBRARIES = {
+    "darwin": "libsync_daemon_ffi.dylib",
+    "linux": "libsync_daemon_ffi.so",
+    "win32": "sync_daemon_ffi.dll",
+}
 
 # The file names under which the shells look for completions.
 COMPLETIONS = {
@@ -61,21 +70,26 @@ class Release:
     files: Path
     # The folders that are packed into those files.
     work: Path
-    # The newest glibc that the programs may need, if there is a limit.
+    # The newest glibc that the programs and the native library may need, if there is a limit.
     glibc: str | None = None
+
+    @property
+    def system(self) -> str:
+        return self.platform.split("-")[0]
 
 
 def find(program: str) -> str:
     # On Windows, npm is a batch file, which starts only by its full name.
     path = shutil.which(program)
     if path is None:
-        raise ReleaseError(f"{program} is not on PATH; a release needs Rust, a C compiler and Node")
+        raise ReleaseError(f"{program} is not on PATH; docs/installing.md says what a release needs")
     return path
 
 
-def run(*command: str | Path, cwd: Path = ROOT) -> str:
+def run(*command: str | Path, cwd: Path = ROOT, variables: dict[str, str] | None = None) -> str:
     """Returns the command's standard output. Its errors and its progress go to the terminal."""
-    done = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, encoding="utf-8", errors="replace", check=False)
+    env = {**os.environ, **(variables or {})}
+    done = subprocess.run(command, cwd=cwd, env=env, stdout=subprocess.PIPE, encoding="utf-8", errors="replace", check=False)
     if done.returncode != 0:
         # Some tools, such as tsc, print their errors to standard output.
         print(done.stdout[-10_000:], end="", file=sys.stderr)
@@ -137,13 +151,17 @@ def build_library(release: Release) -> None:
     npm_pack(release, ROOT / "js")
 
 
+def build_program(*options: str | Path) -> Path:
+    """Runs `cargo build`, and returns the program that it has built."""
+    output = run(find("cargo"), "build", "--locked", "--message-format", "json-render-diagnostics", *options)
+    messages = map(json.loads, output.splitlines())
+    return next(Path(message["executable"]) for message in messages if message.get("executable"))
+
+
 def build_daemon(release: Release) -> Path:
     """Builds the daemon by itself, because in one command with the kit it would get the features of the tests."""
     step("the daemon")
-    options = ["--locked", "--profile", release.profile, "--message-format", "json-render-diagnostics"]
-    output = run(find("cargo"), "build", "--package", "sync-daemon", "--bin", "sync-daemon", *options)
-    messages = map(json.loads, output.splitlines())
-    return next(Path(message["executable"]) for message in messages if message.get("executable"))
+    return build_program("--package", "sync-daemon", "--bin", "sync-daemon", "--profile", release.profile)
 
 
 def pack_archive(release: Release, daemon: Path) -> None:
@@ -155,23 +173,92 @@ def pack_archive(release: Release, daemon: Path) -> None:
         script = run(daemon, "completions", shell)
         (completions / name).write_bytes(script.encode())
     run(daemon, "man", "--dir", folder / "man1")
-    kind = "zip" if release.platform.startswith("win32") else "gztar"
+    kind = "zip" if release.system == "win32" else "gztar"
     shutil.make_archive(str(release.files / folder.name), kind, release.work, folder.name)
 
 
-def build_wheel(release: Release) -> Path:
-    """Returns the program from the wheel, so that npm gets the same one without a second build."""
-    step("the wheel with crdt-fuzz")
+def build_wheel(release: Release, project: Path, variables: dict[str, str] | None = None) -> Path:
+    """Builds the wheel of the pyproject.toml in a folder, and returns it. It is not among the release's files yet."""
     # pip installs the version of maturin that pyproject.toml names. Under pip, maturin would tag the wheel for this machine only.
     tag = f"manylinux_{release.glibc.replace('.', '_')}" if release.glibc else "pypi"
-    os.environ["MATURIN_PEP517_ARGS"] = f"--profile {release.profile} --compatibility {tag}"
-    run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", release.files, ADAPTERS / "python")
-    [path] = release.files.glob("*.whl")
+    variables = {**(variables or {}), "MATURIN_PEP517_ARGS": f"--profile {release.profile} --compatibility {tag}"}
+    folder = Path(tempfile.mkdtemp(dir=release.work))
+    run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", folder, project, variables=variables)
+    [wheel] = folder.glob("*.whl")
+    return wheel
+
+
+def build_fuzzer_wheel(release: Release) -> Path:
+    """Returns the program from the wheel, so that npm gets the same one without a second build."""
+    step("the wheel with crdt-fuzz")
+    path = build_wheel(release, ADAPTERS / "python")
+    shutil.copy(path, release.files)
     with zipfile.ZipFile(path) as wheel:
         [member] = [name for name in wheel.namelist() if ".data/scripts/" in name]
         program = Path(wheel.extract(member, release.work))
     program.chmod(0o755)
     return program
+
+
+def build_generator() -> Path:
+    """Builds UniFFI's generator in the folder that native/generate uses, so that the two share one build."""
+    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+    return build_program("--manifest-path", NATIVE / "bindgen/Cargo.toml", "--target-dir", target / "bindgen")
+
+
+def read_stripped(release: Release, library: Path) -> bytes:
+    """Returns the library with only the symbols that it exports. The file stays as it is."""
+    if release.system == "win32":
+        # MSVC has put the other symbols into a separate file.
+        return library.read_bytes()
+    stripped = release.work / "stripped-library"
+    option = "-x" if release.system == "darwin" else "--strip-all"
+    run(find("strip"), option, "-o", stripped, library)
+    return stripped.read_bytes()
+
+
+def copy_wheel(source: Path, destination: Path, member: str, content: bytes) -> None:
+    """Copies a wheel with new content for one member, and corrects that member's hash and size in the wheel's RECORD."""
+    digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest()).rstrip(b"=").decode()
+    record = f"{member},sha256={digest},{len(content)}"
+    with zipfile.ZipFile(source) as old, zipfile.ZipFile(destination, "w") as new:
+        for entry in old.infolist():
+            data = content if entry.filename == member else old.read(entry)
+            if entry.filename.endswith(".dist-info/RECORD"):
+                lines = [record if line.startswith(f"{member},") else line for line in data.decode().splitlines()]
+                data = "".join(f"{line}\n" for line in lines).encode()
+            new.writestr(entry, data)
+
+
+def build_client_wheel(release: Release) -> Path:
+    """Returns the unstripped library from the wheel, so that Kotlin and Swift get the same one without a second build."""
+    step("the wheel with the Python client")
+    generator = build_generator()
+    search_path = f"{generator.parent}{os.pathsep}{os.environ['PATH']}"
+    unstripped = build_wheel(release, NATIVE / "python", {"PATH": search_path})
+
+    # maturin would strip the library before the generator has read its symbols, so it is stripped afterwards.
+    member = f"sync_daemon/_ffi/{NATIVE_LIBRARIES[release.system]}"
+    with zipfile.ZipFile(unstripped) as wheel:
+        library = Path(wheel.extract(member, release.work))
+    copy_wheel(unstripped, release.files / unstripped.name, member, read_stripped(release, library))
+    return library
+
+
+def prepare_kotlin_tools() -> None:
+    """Finds or installs what the jar needs, and fails with the name of what is missing."""
+    step("the tools for Kotlin, which --without-jar does not need")
+    run(find("bash"), "-euo", "pipefail", "-c", "source native/kotlin/tools.sh; need_kotlin_tools")
+
+
+def pack_jar(release: Release, library: Path) -> None:
+    step("the jar with the Kotlin client")
+    run(find("bash"), NATIVE / "kotlin/build-jar", library, release.files, release.version)
+
+
+def pack_swift_package(release: Release, library: Path) -> None:
+    step("the package with the Swift client")
+    run(find("bash"), NATIVE / "swift/build-package", library, release.files, release.version)
 
 
 def launcher_dependencies(release: Release, name: str) -> dict[str, object]:
@@ -217,7 +304,7 @@ def write_checksums(folder: Path) -> None:
     (folder / "SHA256SUMS").write_bytes("".join(lines).encode())
 
 
-def make_release(profile: str, for_registry: bool, portable: bool, out: Path) -> None:
+def make_release(profile: str, for_registry: bool, portable: bool, without_jar: bool, out: Path) -> None:
     # These checks come first, because the builds take a long time.
     out.mkdir(parents=True, exist_ok=True)
     if any(out.iterdir()):
@@ -229,6 +316,12 @@ def make_release(profile: str, for_registry: bool, portable: bool, out: Path) ->
     glibc = GLIBC if portable and platform.startswith("linux") else None
     if glibc:
         find("readelf")
+    is_unix = not platform.startswith("win32")
+    has_jar = is_unix and not without_jar
+    if is_unix:
+        find("strip")
+    if has_jar:
+        prepare_kotlin_tools()
 
     with tempfile.TemporaryDirectory() as files, tempfile.TemporaryDirectory() as work:
         release = Release(version, platform, profile, for_registry, Path(files), Path(work), glibc)
@@ -237,10 +330,17 @@ def make_release(profile: str, for_registry: bool, portable: bool, out: Path) ->
             check_glibc(daemon, glibc)
         pack_archive(release, daemon)
         pack_for_npm(release, daemon)
-        fuzzer = build_wheel(release)
+        fuzzer = build_fuzzer_wheel(release)
         if glibc:
             check_glibc(fuzzer, glibc)
         pack_for_npm(release, fuzzer, *FUZZER_MODULES)
+        native_library = build_client_wheel(release)
+        if glibc:
+            check_glibc(native_library, glibc)
+        if has_jar:
+            pack_jar(release, native_library)
+        if is_unix:
+            pack_swift_package(release, native_library)
         build_library(release)
         write_checksums(release.files)
 
@@ -252,16 +352,17 @@ def make_release(profile: str, for_registry: bool, portable: bool, out: Path) ->
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--profile", default="release", help="Cargo's profile for the two programs (default: release)")
+    parser.add_argument("--profile", default="release", help="Cargo's profile for the native code (default: release)")
     parser.add_argument("--out", type=Path, default=ROOT / "target/dist", help="a new or empty folder (default: target/dist)")
     parser.add_argument("--for-registry", action="store_true", help="let npm fetch the programs' packages from a registry")
-    parser.add_argument("--portable", action="store_true", help=f"on Linux, fail if a program needs more than glibc {GLIBC}")
+    parser.add_argument("--portable", action="store_true", help=f"on Linux, fail if a file needs more than glibc {GLIBC}")
+    parser.add_argument("--without-jar", action="store_true", help="leave out the Kotlin client, which needs a JDK and Kotlin")
     arguments = parser.parse_args()
     # The builds run in several folders, and each would read a relative path in its own way.
     if "CARGO_TARGET_DIR" in os.environ:
         os.environ["CARGO_TARGET_DIR"] = os.path.abspath(os.environ["CARGO_TARGET_DIR"])
     try:
-        make_release(arguments.profile, arguments.for_registry, arguments.portable, arguments.out)
+        make_release(arguments.profile, arguments.for_registry, arguments.portable, arguments.without_jar, arguments.out)
     except (ReleaseError, OSError) as error:
         sys.exit(f"error: {error}")
 

@@ -28,7 +28,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     # Without an image, the job runs on the runner itself.
     container: ${{ matrix.image }}
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       # On Windows, git would change the line ends of the launcher and the adapters, and turn the licences' links into text.
       - run: |
@@ -53,6 +53,22 @@ jobs:
           printf '%s\n' "$HOME/.cargo/bin" /opt/python/cp313-cp313/bin >>"$GITHUB_PATH"
           # The checkout belongs to the runner's user, and the container runs as root.
           git config --global --add safe.directory '*'
+      - uses: actions/setup-java@v5
+        if: ${{ runner.os != 'Windows' }}
+        with:
+          distribution: temurin
+          java-version: 17
+      # The scripts in native/kotlin install the Kotlin compiler with micromamba, and fetch JNA with Maven.
+      - uses: mamba-org/setup-micromamba@v2
+        if: ${{ runner.os != 'Windows' }}
+        with:
+          init-shell: none
+      # The runners have Maven, but the containers do not.
+      - name: Set up Maven in the container
+        if: ${{ matrix.image }}
+        run: |
+          micromamba create -q -y -p "$RUNNER_TEMP/maven" --override-channels -c conda-forge --no-deps maven
+          echo "$RUNNER_TEMP/maven/bin" >>"$GITHUB_PATH"
       - name: Check that the tag names the version
         run: |
           version=$(node -p "require('./js/package.json').version")
@@ -65,6 +81,47 @@ jobs:
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.platform }}
+          path: release
+          if-no-files-found: error
+
+  # The Swift package with an XCFramework. The script adds its own Rust targets.
+  apple:
+    runs-on: macos-15
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup default 1.95
+      - run: bash native/swift/build-xcframework release "$(jq -r .version js/package.json)"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: apple
+          path: release
+          if-no-files-found: error
+
+  # The Android library. The runner has an NDK, and names it in ANDROID_NDK_HOME.
+  android:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 17
+      # The scripts in native/kotlin install the Kotlin compiler with micromamba, and fetch JNA with Maven.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: rustup default 1.95
+      - run: rustup target add aarch64-linux-android x86_64-linux-android
+      - run: bash native/kotlin/build-android release "$(jq -r .version js/package.json)"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: android
           path: release
           if-no-files-found: error
 
@@ -82,4 +139,4 @@ jobs:
         with:
           name: linux-x64
           path: release
-      - run: bash .ci/install --release release archive app npx_fuzz wheel
+      - run: bash .ci/install --release release archive app npx_fuzz wheel python

@@ -1,6 +1,7 @@
 // Tests release.py and the manual's npm commands without a build. Scripts stand in for the programs.
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -75,6 +76,29 @@ test('a program that needs a newer glibc is refused', { skip: process.platform !
   // As a string, this limit would be later than 2.17.
   assert.throws(() => check('2.9'), /sh needs glibc .*2\.\d\d.*; build it on a system with glibc 2\.9/)
   check('2.999')
+})
+
+test('a wheel whose library is replaced has a matching RECORD, and keeps its other files', t => {
+  const [source, copy] = ['old.whl', 'new.whl'].map(name => join(folder(t), name))
+  const files = {
+    'app/lib.so': 'with symbols',
+    'app/lib.so.txt': 'notes',
+    'app-1.dist-info/RECORD': 'app/lib.so,sha256=old,12\napp/lib.so.txt,sha256=kept,5\napp-1.dist-info/RECORD,,\n',
+  }
+  const script = `import json, zipfile
+with zipfile.ZipFile(args[0], 'w') as wheel:
+    for name, text in json.loads(args[2]).items():
+        wheel.writestr(name, text)
+release.copy_wheel(Path(args[0]), Path(args[1]), 'app/lib.so', b'stripped')
+with zipfile.ZipFile(args[1]) as wheel:
+    print(json.dumps({name: wheel.read(name).decode() for name in wheel.namelist()}))`
+
+  const hash = createHash('sha256').update('stripped').digest('base64url')
+  assert.deepEqual(JSON.parse(python(script, source, copy, JSON.stringify(files))), {
+    'app/lib.so': 'stripped',
+    'app/lib.so.txt': 'notes',
+    'app-1.dist-info/RECORD': `app/lib.so,sha256=${hash},8\napp/lib.so.txt,sha256=kept,5\napp-1.dist-info/RECORD,,\n`,
+  })
 })
 
 test('the manual and the workflow have the glibc of release.py', () => {
