@@ -1,4 +1,5 @@
-// Compares the generated pages in docs/reference with the daemon. `npm run reference` writes them instead.
+// Compares the generated pages in docs/reference with the daemon and with the sources in native/.
+// `npm run reference` writes them instead.
 
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -6,21 +7,27 @@ import { test, type TestContext } from 'node:test'
 
 import { startDaemon, startFleetMember, startFullDaemon } from '../reference/daemon.js'
 import { flagsPage } from '../reference/flags.js'
+import { kotlinPage } from '../reference/kotlin.js'
 import { metricsPage } from '../reference/metrics.js'
+import { pythonPage } from '../reference/python.js'
 import { routesPage } from '../reference/routes.js'
+import { swiftPage } from '../reference/swift.js'
 
 const COMMAND = '`npm run reference` in site/'
 
 const PAGES: Record<string, (t: TestContext) => string | Promise<string>> = {
   flags: flagsPage,
+  kotlin: kotlinPage,
   async metrics(t) {
     const [daemon, member] = [await startFullDaemon(t), await startFleetMember(t)]
     return metricsPage(await daemon('/metrics'), await member('/metrics'))
   },
+  python: pythonPage,
   async routes(t) {
     const daemon = await startDaemon(t, ['--in-memory'])
     return routesPage(await daemon('/v1/openapi.json'))
   },
+  swift: swiftPage,
 }
 
 for (const [name, generate] of Object.entries(PAGES)) {
