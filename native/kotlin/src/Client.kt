@@ -10,6 +10,7 @@ import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withContext
 import kotlinx.serialization.KSerializer
+import kotlinx.serialization.builtins.ListSerializer
 import syncdaemon.ffi.RawClient
 import syncdaemon.ffi.RawOptions
 import syncdaemon.ffi.startRawClient
@@ -59,6 +60,13 @@ public class Client private constructor(private val raw: RawClient) {
 
     /** Drops this device's copy of a document. Throws [SyncException.Busy] while it is open, subscribed or unsent. */
     public suspend fun forget(name: String): Unit = awaited { raw.forget(name) }
+
+    /** The deleted documents in which this device had unsent edits. They stay until they are discarded. */
+    public suspend fun droppedCopies(): List<DroppedCopy> =
+        ListSerializer(DroppedCopy.serializer()).decode(awaited { raw.droppedCopies() })
+
+    /** Removes a dropped copy for good, and returns whether it existed. */
+    public suspend fun discardDroppedCopy(copy: DroppedCopy): Boolean = awaited { raw.discardDroppedCopy(copy.name, copy.id) }
 
     /** The state of the connection, and of all documents together. */
     public suspend fun status(): ClientStatus = ClientStatus.serializer().decode(awaited { raw.status() })

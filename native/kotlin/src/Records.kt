@@ -70,6 +70,19 @@ public data class Trashed(
     val deletedAt: Instant,
 )
 
+/** The last content of a document that somebody deleted while this device had unsent edits of it. */
+@Serializable
+public data class DroppedCopy(
+    /** Tells the copies of one name apart. */
+    val id: String,
+    /** The name that the document had. */
+    val name: String,
+    /** The content. */
+    val value: JsonElement,
+    /** When the deletion arrived. */
+    val droppedAt: Instant,
+)
+
 /** A part that both a form and somebody else have changed. A value is `null` if there is no such part. */
 @Serializable
 public data class Overlap(

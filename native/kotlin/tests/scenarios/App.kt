@@ -14,6 +14,8 @@ import kotlinx.serialization.json.JsonPrimitive
 import kotlinx.serialization.json.boolean
 import kotlinx.serialization.json.contentOrNull
 import kotlinx.serialization.json.int
+import kotlinx.serialization.json.jsonObject
+import kotlinx.serialization.json.jsonPrimitive
 import syncdaemon.Client
 import syncdaemon.Document
 import syncdaemon.Field
@@ -53,6 +55,7 @@ class App(private val scope: CoroutineScope) {
             "delete" -> client.delete(text(0))
             "reuseName" -> client.reuseName(text(0))
             "forget" -> client.forget(text(0))
+            "takeDroppedCopies" -> takeDroppedCopies()
             "open" -> board = client.open(text(0), Board(), SHAPE)
             "create" -> board = client.create(text(0), Board(title = text(1)), Board(), SHAPE)
             "openWithText" -> client.open(text(0), Board(), Shape().text(text(1)))
@@ -119,6 +122,11 @@ class App(private val scope: CoroutineScope) {
     private suspend fun subscribe(prefix: String) {
         client.subscribe(prefix)
         client.waitSynced()
+    }
+
+    private suspend fun takeDroppedCopies() = client.droppedCopies().map { copy ->
+        client.discardDroppedCopy(copy)
+        mapOf("name" to copy.name, "title" to copy.value.jsonObject["title"]?.jsonPrimitive?.content)
     }
 
     private suspend fun cancelWaits(): Int {
