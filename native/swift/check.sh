@@ -25,6 +25,9 @@ chmod +x "$out/app"
 if "$enter" swift format --version >/dev/null 2>&1; then
     step "Swift: swift-format"
     "$enter" swift format lint --strict --recursive native/swift
+    # A list of rules turns off all others, so this rule has a run of its own.
+    documented='{"rules": {"AllPublicDeclarationsHaveDocumentation": true}, "lineLength": 132, "indentation": {"spaces": 4}}'
+    "$enter" swift format lint --strict --recursive --configuration "$documented" native/swift/Sources
 fi
 
 step "Swift: what the scenarios do not cover"

@@ -36,7 +36,7 @@ final class App {
         case "close": try await client.close()
         case "suspend": try await client.suspend()
         case "resume": try client.resume()
-        case "clientStatus": return try await client.status()
+        case "clientStatus": return try await entries(of: client.status()).filter { $0.key != "isSynced" }
         case "subscribe":
             try await client.subscribe(prefix: command[1])
             try await client.waitSynced()
