@@ -244,6 +244,8 @@ pub(crate) struct LaneProgress {
     pub(crate) linked: bool,
     /// Whether everything that linked peers had is here.
     pub(crate) synced: bool,
+    /// Whether it has something that no linked daemon takes, so that their digests never become equal.
+    pub(crate) differs_for_good: bool,
     pub(crate) unsynced: u64,
     pub(crate) stranded: u64,
     pub(crate) undurable: u64,

@@ -89,7 +89,7 @@ impl Link {
         if !D::IS_CLIENT_ONLY {
             self.leftovers.record_digest(is_equal);
         }
-        if D::IS_CLIENT_ONLY && !is_equal {
+        if (D::IS_CLIENT_ONLY || config.role == Role::Client) && !is_equal {
             self.explain_digest(ours, digest.hash, docs, config);
         }
         let is_indexed = docs.index_for(self.scope.compared(config)).is_some();

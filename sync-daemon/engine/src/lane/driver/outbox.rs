@@ -142,12 +142,11 @@ impl Outbox {
         connected: bool,
     ) -> LaneProgress {
         let links: Vec<LinkId> = node.links().map(|(link, _, _)| link).collect();
-        // Before the first comparison, missing documents are not known.
         let wanted = &node.config().interest;
         let wants = !wanted.prefixes.is_empty() || !wanted.names.is_empty();
         let wants = wants && is_app(node);
-        let mut all = !wants || links.iter().any(|link| node.is_in_step(*link));
-        all &= !links.iter().any(|link| node.lacks(*link));
+        let mut all = !links.iter().any(|link| node.lacks(*link));
+        let mut differs_for_good = false;
         let mut unsynced = 0;
         let mut stranded = 0;
         let mut undurable = 0;
@@ -167,12 +166,25 @@ impl Outbox {
             stranded += if is_stranded { waits } else { 0 };
             // It is still waited for wherever it can be delivered.
             all &= is_sent || is_stranded;
+            differs_for_good |= is_stranded;
             let own = node.durable(name).filter(|_| has_store);
             let undeliverable = is_stranded.then_some(&initial);
             undurable += lacking(&joined(own.into_iter().chain([&theirs]).chain(undeliverable)));
             all &= !wanted.includes(name) || links.iter().any(|link| node.is_synced(*link, name));
         }
-        LaneProgress { connected, linked: !links.is_empty(), synced: all, unsynced, stranded, undurable }
+        // Before the first comparison, missing documents are not known.
+        let has_compared =
+            |link: &LinkId| if differs_for_good { node.has_caught_up(*link) } else { node.is_in_step(*link) };
+        let synced = all && (!wants || links.iter().any(has_compared));
+        LaneProgress {
+            connected,
+            linked: !links.is_empty(),
+            synced,
+            differs_for_good,
+            unsynced,
+            stranded,
+            undurable,
+        }
     }
 }
 

@@ -92,7 +92,23 @@ impl Driver {
 
     pub(crate) fn progress(&mut self) -> LaneProgress {
         self.handle_outputs(); // edits are counted from these, and their authors have an answer before the burst ends
-        self.outbox.progress(&self.node, &self.membership, self.has_store(), !self.connections.is_empty())
+        let progress = self.outbox.progress(
+            &self.node,
+            &self.membership,
+            self.has_store(),
+            !self.connections.is_empty(),
+        );
+        if progress.differs_for_good && progress.unsynced == 0 {
+            self.compare_unless_caught_up();
+        }
+        progress
+    }
+
+    /// The node would learn that it has caught up only at its next regular comparison.
+    fn compare_unless_caught_up(&mut self) {
+        for link in Vec::from_iter(daemon_links(&self.node).filter(|link| !self.node.has_caught_up(*link))) {
+            self.node.compare(link);
+        }
     }
 
     /// The edits that are held back because their timestamps are ahead of the clock.
@@ -125,10 +141,7 @@ impl Driver {
     /// The status without [`Status::undurable`], whose cost grows with the number of documents in memory.
     pub(crate) fn brief_status(&mut self, prefix: &str, list: usize) -> Status {
         self.handle_outputs(); // edits are counted from these
-        // The node would learn that it has caught up only at its next regular comparison.
-        for link in Vec::from_iter(daemon_links(&self.node).filter(|link| !self.node.has_caught_up(*link))) {
-            self.node.compare(link);
-        }
+        self.compare_unless_caught_up();
         let mut status =
             Status { uptime_ms: self.now(), early: self.early(), ..status::of(&self.node, prefix, list) };
         if prefix.is_empty() {
