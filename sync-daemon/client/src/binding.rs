@@ -1,6 +1,6 @@
 //! [`Binding`]: ties a view, a status, presence and an undo manager to whichever document has a name.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crdt::Doc;
@@ -16,6 +16,7 @@ use tokio::sync::{Notify, watch};
 use crate::error::HandleError;
 use crate::options::{Content, OpenOptions};
 use crate::signal::{Signal, lock};
+use crate::uploads::Uploads;
 use crate::view::View;
 
 #[derive(Debug)]
@@ -26,10 +27,13 @@ pub(crate) struct Binding<T> {
     options: Arc<OpenOptions<T>>,
     view: Arc<View<T>>,
     status: Signal<DocStatus>,
+    uploads: Uploads,
     /// The values of the other peers.
     presences: Signal<Presences>,
     /// Whether the app has set a presence through its handle.
     is_present: AtomicBool,
+    /// How many steps have been undone or redone.
+    reversals: AtomicU64,
     bound: Arc<Mutex<Option<Arc<Bound>>>>,
     /// Locked while binding, so that each document is bound once.
     binding_turn: tokio::sync::Mutex<()>,
@@ -52,8 +56,10 @@ impl<T: Content> Binding<T> {
             view: Arc::new(View::new(options.hides_all_unfit())),
             options: Arc::new(options),
             status: Signal::new(documents.first_status(name).await),
+            uploads: Uploads::new(documents.attachments(name)),
             presences: Signal::new(Vec::new()),
             is_present: AtomicBool::new(false),
+            reversals: AtomicU64::new(0),
             bound: Arc::default(),
             binding_turn: tokio::sync::Mutex::new(()),
             initial_conflict: Arc::default(),
@@ -158,11 +164,30 @@ impl<T: Content> Binding<T> {
         Ok(())
     }
 
-    /// Ends the presence, and takes away the undo log, which would keep the document in memory.
-    pub(crate) async fn release(&self) {
+    pub(crate) fn is_present(&self) -> bool {
+        self.is_present.load(Ordering::Relaxed)
+    }
+
+    /// Counts a call of undo or redo, unless it had no step. Returns `has_reversed`.
+    pub(crate) fn count_reversal(&self, has_reversed: bool) -> bool {
+        self.reversals.fetch_add(has_reversed.into(), Ordering::Relaxed);
+        has_reversed
+    }
+
+    pub(crate) fn reversals(&self) -> u64 {
+        self.reversals.load(Ordering::Relaxed)
+    }
+
+    /// Brings the status up to date with the document's attachments.
+    pub(crate) async fn refresh_uploads(&self) -> Result<(), PeerError> {
+        let Some(status) = self.status.sender() else { return Ok(()) };
+        self.uploads.publish(&status).await
+    }
+
+    /// Takes away the undo log, which would keep the document in memory, and ends the presence if the app has set one.
+    pub(crate) async fn release(&self, is_present: bool) {
         let Some(bound) = lock(&self.bound).take() else { return };
         let id = bound.id.clone();
-        let is_present = self.is_present.load(Ordering::Relaxed);
         let release = move |driver: &mut Driver, now| {
             if is_present {
                 driver.node.set_presence(now, &bound.id, None);
@@ -192,8 +217,9 @@ impl<T: Content> Binding<T> {
             let binding = &following.0;
             let Some(status) = binding.status.sender() else { return };
             let failures = binding.documents.keep_publishing_failures(&status);
-            // Either fails only because the client has stopped.
-            let _ = tokio::try_join!(binding.follow_name(&status), failures);
+            let uploads = binding.uploads.keep_publishing(&status);
+            // Each fails only because the client has stopped.
+            let _ = tokio::try_join!(binding.follow_name(&status), failures, uploads);
         }
     }
 

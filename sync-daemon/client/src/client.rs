@@ -96,7 +96,8 @@ impl Client {
         self.engine.documents_by_name().forget(doc).await
     }
 
-    /// Sets the access token, and connects with it at once. The old connection stays until the new one is open.
+    /// Sets the access token, and connects with it at once. The old connection stays until the new one is open, but `None`
+    /// closes it.
     ///
     /// A daemon closes a connection when its token expires. [`wait_token_needed`](Self::wait_token_needed),
     /// [`DocStatus::needs_token`](crate::DocStatus::needs_token) and [`Event::TurnedAway`](crate::Event::TurnedAway) then tell the app

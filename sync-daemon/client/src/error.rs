@@ -45,7 +45,8 @@ pub enum HandleError {
         /// Why it leads to no text.
         reason: &'static str,
     },
-    /// The record of a text field has been deleted. The field keeps its last text, and works again if the record is restored.
+    /// The record or the document of a text field has been deleted. The field keeps its last text, and works again if the record is
+    /// restored.
     #[error("the record of the text field has been deleted")]
     FieldGone,
     /// A position is past the end of a field's text or inside a character, or a range ends before it starts. Nothing was written.

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::place::Place;
 pub use self::place::records_with;
-use self::shown::{Shown, Splice, typed_splices};
+use self::shown::{AtCaret, Shown, Splice, typed_splices};
 pub use self::unit::Unit;
 use crate::error::HandleError;
 
@@ -32,6 +32,8 @@ use crate::error::HandleError;
 pub(crate) trait Source: Send + Sync {
     /// How often the name had been reused before it got the document that the closures see.
     fn generation(&self) -> u64;
+    /// How many steps this app has undone or redone.
+    fn reversals(&self) -> u64;
     fn read(&self, read: &mut dyn FnMut(&Doc) -> Result<(), HandleError>) -> Result<(), HandleError>;
     fn edit(&self, edit: &mut dyn FnMut(&mut Doc, u64) -> Result<(), HandleError>)
     -> Result<(), HandleError>;
@@ -86,6 +88,10 @@ pub struct TextField {
     changes: watch::Receiver<()>,
     /// What the document was like when the shown text last equalled its own, so that the user's keys cause no comparison.
     level: Option<Level>,
+    /// The generation of the document that the shown text is from.
+    generation: u64,
+    /// The source's count of reversals when the changes were last taken.
+    reversals: u64,
 }
 
 /// Tells the states of a handle's documents apart. Each change adds events, and each reuse of the name a generation.
@@ -108,8 +114,16 @@ impl TextField {
         mut changes: watch::Receiver<()>,
     ) -> Result<Self, HandleError> {
         changes.mark_changed();
-        let mut field =
-            TextField { source, place, unit: Unit::Chars, shown: Shown::default(), changes, level: None };
+        let mut field = TextField {
+            source,
+            place,
+            unit: Unit::Chars,
+            shown: Shown::default(),
+            changes,
+            level: None,
+            generation: 0,
+            reversals: 0,
+        };
         field.take_changes()?;
         Ok(field)
     }
@@ -205,11 +219,15 @@ impl TextField {
         }
         let mut taken = Vec::new();
         self.source.read(&mut |doc| {
-            let level = Some(Level::of(&*self.source, doc));
-            if level != self.level {
+            let level = Level::of(&*self.source, doc);
+            if Some(level) != self.level {
                 let stored = self.place.read(doc).ok_or(HandleError::FieldGone)?;
-                taken = self.shown.catch_up(stored, self.unit);
-                self.level = level;
+                let reversals = self.source.reversals();
+                let at_caret = if reversals == self.reversals { AtCaret::After } else { AtCaret::Before };
+                taken = self.shown.catch_up(stored, self.unit, at_caret);
+                self.level = Some(level);
+                self.generation = level.generation;
+                self.reversals = reversals;
             }
             // Nothing can change the document during this closure, so no later change is marked as seen.
             self.changes.mark_unchanged();
@@ -236,8 +254,8 @@ impl TextField {
         Ok(())
     }
 
-    /// Where the selection is in the shown text. What others type at the caret appears after it, and a selection does not grow at
-    /// its ends.
+    /// Where the selection is in the shown text. What others type at the caret appears after it, what undo or redo restores there
+    /// appears before it, and a selection does not grow at its ends.
     ///
     /// ```
     #[doc = include_str!("doctest.txt")]
@@ -316,6 +334,10 @@ impl TextField {
         }
         let (mut written, mut level) = (None, None);
         self.source.edit(&mut |doc, now| {
+            // The user has not seen the document that has the name now, so no key is meant for it.
+            if self.generation != self.source.generation() {
+                return Err(HandleError::FieldGone);
+            }
             let was_level = self.level == Some(Level::of(&*self.source, doc));
             let edited = self.place.edit(doc, now, |text| self.shown.write(text, splices));
             written = Some(edited.ok_or(HandleError::FieldGone)?);

@@ -95,6 +95,7 @@ impl<T: Content> Handle<T> {
         documents.subscribe(Interest::one(name.clone())).await?;
         let binding = Arc::new(Binding::new(documents, name, options).await);
         binding.refresh().await?;
+        binding.refresh_uploads().await?;
         let follower = documents.spawn(Arc::clone(&binding).keep_following());
         Ok(Handle::of(Arc::new(Shared { engine, binding, follower, on_drop: Some(on_drop) })))
     }
@@ -240,7 +241,7 @@ impl<T: Content> Handle<T> {
         binding.refresh().await
     }
 
-    /// Waits until the handle has caught up with a daemon, and that has the edits so far on its disk. Offline, it
+    /// Waits until the handle has caught up with a daemon, and that has the edits and attachments so far on its disk. Offline, it
     /// waits indefinitely.
     ///
     /// # Errors
@@ -261,6 +262,8 @@ impl<T: Content> Handle<T> {
         if self.status().is_unsent() {
             let version = documents.version(binding.name()).await?;
             documents.wait_durable(binding.name(), &version).await?;
+            self.attachments().wait_sent().await?;
+            binding.refresh_uploads().await?;
             binding.refresh().await?;
         }
         if self.status().is_deleted() { Err(deleted()) } else { Ok(()) }

@@ -50,6 +50,7 @@ mod open_as;
 mod open_handles;
 mod options;
 mod signal;
+mod uploads;
 mod view;
 
 pub use sync_daemon_engine::internal::access::AccessToken;

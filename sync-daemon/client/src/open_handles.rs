@@ -1,7 +1,7 @@
 //! [`OpenHandles`]: the documents of a client that have a handle.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use crdt::sync::DocId;
@@ -15,7 +15,14 @@ use crate::options::{Content, OpenOptions};
 
 /// A document has one undo history, so all who open it share one handle.
 #[derive(Debug, Default)]
-pub struct OpenHandles(Mutex<BTreeMap<DocId, Weak<dyn Any + Send + Sync>>>);
+pub struct OpenHandles(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    handles: BTreeMap<DocId, Weak<dyn Any + Send + Sync>>,
+    /// The documents in which a dropped handle has left a presence, for the last handle to end.
+    present: BTreeSet<DocId>,
+}
 
 impl OpenHandles {
     pub(crate) async fn open<T: Content>(
@@ -24,7 +31,7 @@ impl OpenHandles {
         name: &DocId,
         options: OpenOptions<T>,
     ) -> Result<Handle<T>, HandleError> {
-        let mut handles = self.0.lock().await;
+        let handles = &mut self.0.lock().await.handles;
         if let Some(open) = handles.get(name).and_then(Weak::upgrade) {
             return Handle::downcast(open).ok_or(HandleError::OpenAsOtherType);
         }
@@ -39,14 +46,18 @@ impl OpenHandles {
 
     /// Lets a document leave memory after its last handle, unless a new handle has taken over its undo log meanwhile.
     async fn release<T: Content>(&self, binding: &Binding<T>) {
-        let mut handles = self.0.lock().await;
-        if handles.get(binding.name()).is_none_or(|open| open.strong_count() == 0) {
-            handles.remove(binding.name());
-            binding.release().await;
+        let State { handles, present } = &mut *self.0.lock().await;
+        let name = binding.name();
+        if binding.is_present() {
+            present.insert(name.clone());
+        }
+        if handles.get(name).is_none_or(|open| open.strong_count() == 0) {
+            handles.remove(name);
+            binding.release(present.remove(name)).await;
         }
     }
 
     pub(crate) async fn has(&self, name: &DocId) -> bool {
-        self.0.lock().await.get(name).is_some_and(|open| open.strong_count() > 0)
+        self.0.lock().await.handles.get(name).is_some_and(|open| open.strong_count() > 0)
     }
 }

@@ -22,13 +22,16 @@ mod reader;
 pub mod sweep;
 pub mod upload;
 
+use crdt::VersionVector;
 use crdt::internal::sorted::SortedMap;
-use crdt::sync::{DocId, Role};
+use crdt::sync::{DocId, Interest, Kind, Role};
 use serde::Serialize;
+use sync_daemon_store::internal::error::PeerError;
 use sync_daemon_store::internal::reserved;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use crate::documents::Documents;
+use crate::lane::driver::Driver;
 pub use error::AttachmentError;
 use layout::{FileCopy, Origin};
 pub use layout::{FileHash, MAX_SIZE, PIECE_BYTES, is_media_type};
@@ -236,6 +239,31 @@ impl Attachments {
     }
 
     /// The attachments of the document that has the name now. A call stays with that document until it ends.
+    /// For an app: the parts of the document's attachments that are on no daemon's disk yet.
+    #[doc(hidden)]
+    pub async fn unsent_parts(&self) -> Result<Vec<DocId>, PeerError> {
+        let doc = self.documents.find(&self.doc).await?;
+        let parts = Interest { prefixes: Vec::from_iter(reserved::prefix_of(&doc)), names: Vec::new() };
+        let unsent = move |driver: &mut Driver| {
+            driver.handle_outputs(); // the outbox learns from these
+            let is_live = |kind, version: &VersionVector| kind == Kind::DOC && !version.is_empty();
+            let live =
+                driver.node.versions_within(&parts).filter(|(_, kind, version)| is_live(*kind, version));
+            Vec::from_iter(live.map(|(part, ..)| part).filter(|part| !driver.is_replicated(part)).cloned())
+        };
+        Ok(self.documents.lanes().with_each(unsent).await?.concat())
+    }
+
+    /// Waits until the present [unsent parts](Self::unsent_parts) are on a daemon's disk, or deleted.
+    #[doc(hidden)]
+    pub async fn wait_sent(&self) -> Result<(), PeerError> {
+        let files = Attachments { documents: self.documents.by_id(), ..self.clone() };
+        for part in self.unsent_parts().await? {
+            files.wait_confirmed(&part).await?;
+        }
+        Ok(())
+    }
+
     async fn of_current_document(&self) -> Result<Attachments, AttachmentError> {
         let doc = self.documents.find(&self.doc).await?;
         Ok(Attachments { documents: self.documents.by_id(), doc, only: self.only })

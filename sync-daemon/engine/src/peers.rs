@@ -240,14 +240,16 @@ impl Peers {
         }
     }
 
-    /// Uses another token from now on, and connects with it at once. Each old link stays until its successor is open.
+    /// Uses another token from now on, and connects with it at once. Each old link stays until its successor is open, unless
+    /// there is no token any more.
     pub fn use_token(&self, token: Option<AccessToken>) {
         if self.dialer().token() == token {
             return;
         }
+        let order = if token.is_some() { Order::Connect } else { Order::SignOut };
         self.dialer().set_token(token);
         self.0.dialed.connector().events.clear_turned_away();
-        self.0.dialed.order_all(Order::Connect);
+        self.0.dialed.order_all(order);
     }
 
     /// How often the app has [resumed](Self::resume).

@@ -28,6 +28,15 @@ impl Splice {
     }
 }
 
+/// On which side of the caret a text appears that is inserted right there.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AtCaret {
+    /// The user goes on typing after what their own undo has restored.
+    Before,
+    /// What others type must not push the caret away.
+    After,
+}
+
 /// Which characters of the document the shown ones are.
 #[derive(Clone, Default)]
 pub(super) struct Identity {
@@ -174,7 +183,7 @@ impl Shown {
     }
 
     /// Makes the shown text that of the document, and returns the changes.
-    pub(super) fn catch_up(&mut self, stored: Stored<'_>, unit: Unit) -> Vec<TextChange> {
+    pub(super) fn catch_up(&mut self, stored: Stored<'_>, unit: Unit, at_caret: AtCaret) -> Vec<TextChange> {
         let (splices, identity) = match stored {
             Stored::Text(text) => (self.splices_to(text), Identity::of(text)),
             Stored::Plain(string) => (diff(&self.text, string), Identity::default()),
@@ -183,7 +192,7 @@ impl Shown {
         for splice in splices {
             let range = self.to_unit(splice.range.start, unit)..self.to_unit(splice.range.end, unit);
             let inserted = self.apply(&splice);
-            self.selection = moved(self.selection, &splice.range, inserted);
+            self.selection = moved(self.selection, &splice.range, inserted, at_caret);
             changes.push(TextChange { range, text: splice.text });
         }
         self.identity = identity;
@@ -263,11 +272,12 @@ pub(super) fn typed_splices(old: &str, new: &str, caret_byte: usize) -> Vec<Spli
     diff(old, new)
 }
 
-/// Where a selection is after somebody else has replaced a range by this many characters.
-fn moved(selection: Selection, range: &Range<usize>, inserted: usize) -> Selection {
+/// Where a selection is after a range was replaced by this many characters.
+fn moved(selection: Selection, range: &Range<usize>, inserted: usize, at_caret: AtCaret) -> Selection {
     let shift = |position: usize, other_end: usize| {
-        // An insertion at the start of a selection stays outside of it, and one at a caret goes after that.
-        let is_pushed = position > range.start || position < other_end;
+        // An insertion at the start of a selection stays outside of it.
+        let is_caret_pushed = position == other_end && at_caret == AtCaret::Before;
+        let is_pushed = position > range.start || position < other_end || is_caret_pushed;
         if position >= range.end && is_pushed {
             position - range.len() + inserted
         } else {

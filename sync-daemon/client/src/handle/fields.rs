@@ -90,6 +90,10 @@ impl<T: Content> Source for Handle<T> {
         self.binding().generation()
     }
 
+    fn reversals(&self) -> u64 {
+        self.binding().reversals()
+    }
+
     fn read(&self, read: &mut dyn FnMut(&Doc) -> Result<(), HandleError>) -> Result<(), HandleError> {
         self.now().read(read)?
     }

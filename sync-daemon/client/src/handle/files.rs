@@ -49,7 +49,8 @@ impl<T: Content> Handle<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn attach(&self, bytes: &[u8], media_type: &str) -> Result<AttachmentRef, AttachmentError> {
-        Ok(self.attachments().add(Cursor::new(bytes), media_type).await?.into())
+        let attachment = self.attachments().add(Cursor::new(bytes), media_type).await?;
+        Ok(self.track_upload(attachment).await)
     }
 
     /// Like [`attach`](Self::attach), for a file of up to 1 GiB, which is not read into memory as a whole.
@@ -66,7 +67,15 @@ impl<T: Content> Handle<T> {
     /// ```
     pub async fn attach_file(&self, path: &Path, media_type: &str) -> Result<AttachmentRef, AttachmentError> {
         let add = async { self.attachments().add(File::open(path).await?, media_type).await };
-        Ok(runtime::enter(add).await?.into())
+        let attachment = runtime::enter(add).await?;
+        Ok(self.track_upload(attachment).await)
+    }
+
+    /// Makes the status say "unsent" until a daemon has the attachment.
+    async fn track_upload(&self, attachment: Attachment) -> AttachmentRef {
+        // A shutdown just now must not turn a file that was attached into an error.
+        let _ = self.binding().refresh_uploads().await;
+        attachment.into()
     }
 
     /// The bytes of an attachment. It waits while they have not arrived, even offline.

@@ -121,7 +121,8 @@ impl<T: Content> Immediate<'_, T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn undo(&self) -> Result<bool, HandleError> {
-        self.0.binding().edit_now(|doc, undo, now| undo.undo(doc, now))
+        let binding = self.0.binding();
+        binding.edit_now(|doc, undo, now| binding.count_reversal(undo.undo(doc, now)))
     }
 
     /// Like [`Handle::redo`].
@@ -137,7 +138,8 @@ impl<T: Content> Immediate<'_, T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn redo(&self) -> Result<bool, HandleError> {
-        self.0.binding().edit_now(|doc, undo, now| undo.redo(doc, now))
+        let binding = self.0.binding();
+        binding.edit_now(|doc, undo, now| binding.count_reversal(undo.redo(doc, now)))
     }
 
     /// Like [`Handle::edit`].

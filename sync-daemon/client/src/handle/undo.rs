@@ -44,7 +44,8 @@ impl<T: Content> Handle<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn undo(&self) -> Result<bool, HandleError> {
-        self.binding().edit(|doc, undo, now| undo.undo(doc, now)).await
+        let binding = Arc::clone(self.binding());
+        self.binding().edit(move |doc, undo, now| binding.count_reversal(undo.undo(doc, now))).await
     }
 
     /// Redoes the last undone step, and returns whether there was one.
@@ -60,7 +61,8 @@ impl<T: Content> Handle<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn redo(&self) -> Result<bool, HandleError> {
-        self.binding().edit(|doc, undo, now| undo.redo(doc, now)).await
+        let binding = Arc::clone(self.binding());
+        self.binding().edit(move |doc, undo, now| binding.count_reversal(undo.redo(doc, now))).await
     }
 
     /// Whether there is a step to undo. It is `false` whenever [`Immediate::undo`](super::Immediate::undo) could not run, as

@@ -28,6 +28,8 @@ pub struct DocStatus {
     can_write: Option<bool>,
     /// Whether the name is passing to another document. The deletion or refusal of this one is then no failure.
     is_moving: bool,
+    /// The parts of attachments are documents of their own, in any lane.
+    has_unsent_files: bool,
     failures: Failures,
 }
 
@@ -44,14 +46,14 @@ impl DocStatus {
         self.is_stored
     }
 
-    /// Whether there are edits that no daemon has confirmed to be on its disk. Initial content does not count.
+    /// Whether there are edits or attachments that no daemon has confirmed to be on its disk. Initial content does not count.
     pub fn is_unsent(&self) -> bool {
-        self.is_unsent
+        self.is_unsent || self.has_unsent_files
     }
 
     /// Whether the app has caught up with a connected daemon, and nothing is unsent, refused or deleted.
     pub fn is_synced(&self) -> bool {
-        self.is_caught_up && !self.is_unsent && !self.is_deleted && self.refusal.is_none()
+        self.is_caught_up && !self.is_unsent() && !self.is_deleted && self.refusal.is_none()
     }
 
     /// The reason why the connected daemons do not sync the document, or why a daemon has refused the connection.
@@ -69,6 +71,12 @@ impl DocStatus {
     #[doc(hidden)]
     pub fn publish_stop(to: &watch::Sender<Self>) {
         to.send_if_modified(|status| replace(&mut status.is_caught_up, false));
+    }
+
+    /// Notes whether the document has attachments that are on no daemon's disk yet.
+    #[doc(hidden)]
+    pub fn publish_unsent_files(to: &watch::Sender<Self>, has_any: bool) {
+        to.send_if_modified(|status| replace(&mut status.has_unsent_files, has_any) != has_any);
     }
 
     fn turned_away(&self) -> Option<&TurnedAway> {
@@ -146,6 +154,7 @@ impl DocStatus {
             refusal,
             can_write: driver.can_write(doc).or(last.can_write),
             is_moving: is_moving || node.is_name_reused(doc),
+            has_unsent_files: last.has_unsent_files,
             failures: last.failures.clone(),
         }
     }

@@ -49,7 +49,9 @@ pub(super) enum Order {
     Connect,
     /// Give up the link and the attempt that is running, because the network may have changed, and connect at once.
     Reconnect,
-    /// Give up both, and do not connect until the next order.
+    /// Like `Reconnect`, because the token was taken away, except that a task which rests goes on resting.
+    SignOut,
+    /// Give up the link and the attempt, and do not connect until the next order.
     Rest,
     /// Close the link and end.
     Leave,
@@ -68,11 +70,11 @@ impl Orders {
 
     /// Adds an order. Returns `false` if that has no effect, because a task that rests does not connect for a new token.
     pub(super) fn add(&mut self, order: Order) -> bool {
-        if self.latest == Order::Rest && order == Order::Connect {
+        if self.latest == Order::Rest && matches!(order, Order::Connect | Order::SignOut) {
             return false;
         }
         self.latest = order;
-        self.breaks += u64::from(matches!(order, Order::Reconnect | Order::Rest));
+        self.breaks += u64::from(matches!(order, Order::Reconnect | Order::SignOut | Order::Rest));
         true
     }
 }

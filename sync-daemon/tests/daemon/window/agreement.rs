@@ -107,3 +107,14 @@ async fn a_document_is_created_even_with_its_initial_content() {
     assert!(board.status().is_unsent());
     assert_eq!(board.now().read(|doc| doc.value().to_json().unwrap()).unwrap(), json!(Board::default()));
 }
+
+/// A handle that was opened before its predecessor had been released did not know of that one's presence.
+#[tokio::test]
+async fn presence_ends_with_the_last_handle_after_a_quick_reopening() {
+    let (client, board) = offline().await;
+    board.set_presence(&json!({"name": "Ada"})).unwrap();
+    // On this runtime, the release cannot run before the opening has begun.
+    drop(board);
+    drop(client.open(&note(), options()).await.unwrap());
+    until("its end", async || client.presence(&note()).await.unwrap().is_empty()).await;
+}

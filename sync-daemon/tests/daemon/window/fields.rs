@@ -107,3 +107,36 @@ async fn a_text_that_others_have_emptied_stays_when_its_first_edit_is_undone() {
     here.now().undo().unwrap();
     assert_eq!(here.get().unwrap().body, "");
 }
+
+/// After an undo, the next key landed before the text that had come back.
+#[tokio::test]
+async fn the_caret_is_after_what_undo_and_redo_restore() {
+    let (_, board) = offline().await;
+    let mut body = board.field("/body").unwrap();
+    body.replace(0..0, "hello world").unwrap();
+    board.stop_capturing().unwrap();
+    body.replace(6..11, "").unwrap();
+    for (is_undo, caret) in [(true, 11), (true, 0), (false, 11), (false, 6)] {
+        assert!(if is_undo { board.now().undo() } else { board.redo().await }.unwrap());
+        body.take_changes().unwrap();
+        assert_eq!(body.selection().head, caret);
+    }
+    type_into_body(&board, "there");
+    body.take_changes().unwrap();
+    assert_eq!(body.selection().head, 6);
+}
+
+/// Deleting the shown text removed similar letters from a document that the user had never seen.
+#[tokio::test]
+async fn a_field_does_not_edit_the_next_document_of_a_name_before_it_shows_that() {
+    let (client, board) = offline().await;
+    let mut body = board.field("/body").unwrap();
+    body.replace(0..0, "old words").unwrap();
+    client.delete(&note()).await.unwrap();
+    client.reuse_name(&note()).await.unwrap();
+    board.update(|board| Ok(std::mem::replace(&mut board.body, "new words".into()))).await.unwrap();
+    assert!(matches!(body.replace(0..9, ""), Err(HandleError::FieldGone)));
+    body.take_changes().unwrap();
+    body.replace(9..9, "!").unwrap();
+    assert_eq!(board.get().unwrap().body, "new words!");
+}

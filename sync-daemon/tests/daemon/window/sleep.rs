@@ -167,3 +167,43 @@ async fn the_lock_on_the_log_keeps_a_second_client_out() {
     let second = Client::start(config(None, Some(dir.path()))).await;
     assert!(matches!(second, Err(StartError::InUse { .. })), "{second:?}");
 }
+
+/// An app that had signed out went on reading and writing through its old link.
+#[tokio::test]
+async fn taking_the_token_away_closes_the_link() {
+    let hub = Peer::start(PeerConfig { keys: Some(keys()), ..daemon("hub", &[]) }).await.unwrap();
+    let (phone, board) = open(config(Some(url(&hub)), None)).await;
+    phone.set_access_token(credentials(&writer("ada")).access_token);
+    within("a link", board.watch_status().wait_for(DocStatus::is_synced)).await.unwrap();
+    phone.set_access_token(None);
+    within("the status", board.watch_status().wait_for(DocStatus::needs_token)).await.unwrap();
+    assert!(!phone.peers()[0].connected);
+}
+
+/// The status said "synced" as soon as the daemon had the reference.
+#[tokio::test]
+async fn an_attachment_is_unsent_until_a_daemon_has_it_also_after_a_restart() {
+    let ((hub, _hub_dir), dir) = (hub().await, tempfile::tempdir().unwrap());
+    let (phone, board) = open(config(None, Some(dir.path()))).await;
+    let photo = board.attach(&vec![7; 3 << 20], "image/png").await.unwrap();
+    assert!(board.status().is_unsent());
+    phone.shutdown().await.unwrap();
+    let (phone, board) = open(config(None, Some(dir.path()))).await;
+    assert!(board.status().is_unsent());
+    phone.shutdown().await.unwrap();
+
+    let (phone, board) = open(config(Some(url(&hub)), Some(dir.path()))).await;
+    within("the status", board.watch_status().wait_for(DocStatus::is_synced)).await.unwrap();
+    assert_eq!(phone.progress().await.unwrap().unsynced, 0);
+    board.attach(&vec![8; 3 << 20], "image/png").await.unwrap();
+    within("the upload", board.wait_synced()).await.unwrap();
+    assert!(board.status().is_synced());
+    assert_eq!(phone.progress().await.unwrap().unsynced, 0);
+
+    // A file that came from others is not this app's to send.
+    let (laptop, there) = open(config(Some(url(&hub)), None)).await;
+    within("the download", there.attachment(&photo)).await.unwrap();
+    laptop.suspend().await.unwrap();
+    drop(there);
+    assert!(!laptop.open(&note(), options()).await.unwrap().status().is_unsent());
+}
