@@ -28,6 +28,7 @@ pages! {
     apps_rust_typed: "docs/apps/rust/typed.md",
     apps_rust_types: "docs/apps/rust/types.md",
     apps_rust_values: "docs/apps/rust/values.md",
+    apps_rust_windows: "docs/apps/rust/windows.md",
     apps_vaults: "docs/apps/vaults.md",
     backend_changes: "docs/backend/changes.md",
     backend_leases: "docs/backend/leases.md",
