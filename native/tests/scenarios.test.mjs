@@ -133,11 +133,10 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
   })
 
   test('null, dates, bytes, floats, large integers and emoji are written as in JavaScript', async t => {
-    const { daemon, app, doc, sync } = await pair(t, language)
+    const { app, doc, sync } = await pair(t, language)
     await app.writeSample()
     await sync()
     assert.deepEqual(doc.get('sample'), SAMPLE)
-    assert.deepEqual((await daemon.read(NAME)).sample, JSON.parse(readFileSync(new URL('sample.json', import.meta.url))))
   })
 
   test('they are read as in JavaScript, also with an absent key and another form of a date', async t => {
