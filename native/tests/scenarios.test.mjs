@@ -219,8 +219,10 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
 
     const notes = board.at('todo').at(0).at('notes')
     await app.openField('tent')
+    await app.suspend()
     await app.remove('tent')
     notes.insert(0, 'late')
+    await app.resume()
     await sync()
     await fails(app.typeAtCaret('x'), 'notFound')
     await fails(app.vote('tent'), 'notFound', /tent/)

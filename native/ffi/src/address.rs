@@ -1,8 +1,10 @@
 //! [`Address`]: names a part of a document in a way that the edits of others do not outdate.
 
 use std::fmt;
+use std::sync::Arc;
 
 use crdt::doc::Value;
+use parking_lot::Mutex;
 use sync_daemon_client::records_with;
 
 use crate::error::RawErrorKind::{Invalid, NotFound};
@@ -16,8 +18,15 @@ pub(crate) struct Address(Vec<Step>);
 enum Step {
     /// A key of a map, escaped as in a JSON pointer.
     Key(String),
-    /// The record at any depth that has this id under this key.
-    Record { key: String, id: Value },
+    Record(Arc<Record>),
+}
+
+/// The record at any depth that has this id under this key.
+#[derive(Debug)]
+struct Record {
+    key: String,
+    id: Value,
+    last_place: Mutex<Option<String>>,
 }
 
 impl Address {
@@ -32,7 +41,7 @@ impl Address {
 
     pub(crate) fn record(&self, key: String, id: Value) -> Address {
         let mut steps = self.0.clone();
-        steps.push(Step::Record { key, id });
+        steps.push(Step::Record(Arc::new(Record { key, id, last_place: Mutex::default() })));
         Address(steps)
     }
 
@@ -51,7 +60,7 @@ impl Address {
                     pointer.push('/');
                     pointer.push_str(key);
                 }
-                Step::Record { key, id } => pointer.push_str(&self.only_record(parent, key, id)?),
+                Step::Record(record) => pointer.push_str(&self.locate(record, parent)?),
             }
         }
         Ok(pointer)
@@ -69,15 +78,25 @@ impl Address {
             .ok_or_else(|| NotFound.because(format_args!("the document has nothing at {self}")))
     }
 
-    fn only_record(&self, parent: &Value, key: &str, id: &Value) -> Result<String> {
+    /// The pointer of a record below its parent.
+    fn locate(&self, record: &Record, parent: &Value) -> Result<String> {
+        let Record { key, id, last_place } = record;
+        let mut last_place = last_place.lock();
+        // A search costs more than the rest of an update, and most records are where they were.
+        let id_at = |place: &str| parent.pointer(place)?.as_map()?.get(key);
+        if let Some(place) = last_place.as_deref().filter(|place| id_at(place) == Some(id)) {
+            return Ok(place.to_owned());
+        }
+
         let mut found = records_with(parent, key, id);
-        let Some(record) = found.pop() else {
+        let Some(place) = found.pop() else {
             return Err(NotFound.because(format_args!("the document has no record at {self}")));
         };
         if !found.is_empty() {
             return Err(Invalid.because(format_args!("several records are at {self}; name their list first")));
         }
-        Ok(record)
+        *last_place = Some(place.clone());
+        Ok(place)
     }
 }
 
@@ -87,7 +106,7 @@ impl fmt::Display for Address {
         for step in &self.0 {
             match step {
                 Step::Key(key) => write!(f, "/{key}")?,
-                Step::Record { key, id } => write!(f, "/[{key} = {id}]")?,
+                Step::Record(record) => write!(f, "/[{} = {}]", record.key, record.id)?,
             }
         }
         Ok(())

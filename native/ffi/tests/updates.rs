@@ -325,7 +325,7 @@ async fn a_reference_to_an_attachment_is_replaced_as_a_whole() {
     assert_ne!(containers[0], containers[1]);
 }
 
-/// The scenarios check that each language writes this file's content, and reads it as these values.
+/// The file has the JSON of the sample that each language writes and reads in the scenarios.
 #[test]
 fn rust_reads_and_writes_the_sample_of_the_scenarios() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]

@@ -20,6 +20,7 @@ _to_text = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators
 class Codec(Generic[T]):
     def __init__(self, hint: Any) -> None:
         self._converter = converter_for(hint)
+        self._is_plain_dict = hint is dict
 
     def encode(self, value: T) -> str:
         try:
@@ -34,6 +35,9 @@ class Codec(Generic[T]):
 
     def decode_fitting(self, text: str) -> tuple[T, list[Hidden]]:
         """Also returns the elements that were left out."""
+        # All tags start with a dollar sign. Without any, an untyped dict is just what the parser gives.
+        if self._is_plain_dict and text.startswith("{") and '"$' not in text:
+            return json.loads(text), []
         hidden: list[Hidden] = []
         earlier = hidden_elements.set(hidden)
         try:
