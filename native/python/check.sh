@@ -10,9 +10,9 @@ touch "$out/sync_daemon/_ffi/__init__.py"
 ln -s "$library" "$out/sync_daemon/_ffi"
 
 step "Python: ruff and mypy"
-"$python_tools/ruff" check --no-cache native/python
+"$python_tools/ruff" check --no-cache native/python bench/python
 "$python_tools/ruff" format --no-cache --check --quiet native/python
-(cd "$out" && "$python_tools/mypy" --cache-dir=/dev/null sync_daemon "$root/native/python/example.py")
+(cd "$out" && "$python_tools/mypy" --cache-dir=/dev/null sync_daemon "$root/native/python/example.py" "$root/bench/python")
 
 step "Python: what the scenarios do not cover"
 PYTHONPATH=$out "$python_tools/pytest" -q -p no:cacheprovider native/python/tests
