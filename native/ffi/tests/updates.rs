@@ -201,9 +201,9 @@ impl Shared {
         tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap();
     }
 
-    async fn let_colleague_edit(&self, rng: &mut Rng, steps: usize) {
+    async fn let_colleague(&self, edit: impl FnOnce(&mut Board<NewCard>)) {
         let change = |board: &mut Board<NewCard>| {
-            edit(board, rng, steps);
+            edit(board);
             Ok(())
         };
         self.colleague.now().update(change).unwrap();
@@ -252,7 +252,7 @@ async fn an_update_and_a_form_write_what_the_typed_call_writes() {
     for seed in seeds() {
         let rng = &mut Rng::with_seed(seed);
         let shared = world.open(&format!("boards/{seed}")).await;
-        shared.let_colleague_edit(rng, 12).await;
+        shared.let_colleague(|board| edit(board, rng, 12)).await;
         for round in 0..4 {
             // An update is open while the colleague edits, whereas a form begins its update afterwards.
             let is_form = rng.bool();
@@ -261,7 +261,7 @@ async fn an_update_and_a_form_write_what_the_typed_call_writes() {
             let mut edited = base.clone();
             edit(&mut edited, rng, 3);
             let steps = rng.usize(..4);
-            shared.let_colleague_edit(rng, steps).await;
+            shared.let_colleague(|board| edit(board, rng, steps)).await;
 
             let expected = comparable(&shared.typed_result(&base, &edited));
             if let Some(draft) = early {
@@ -285,12 +285,10 @@ async fn the_update_of_a_record_follows_it_to_another_list() {
     let world = World::start().await;
     let shared = world.open("boards/a").await;
     let card = |id: &str| NewCard { id: id.into(), kind: "Task".into(), ..NewCard::default() };
-    shared.colleague.now().update(|board| Ok(board.todo.extend([card("a"), card("b")]))).unwrap();
-    shared.converge().await;
+    shared.let_colleague(|board| board.todo = vec![card("a"), card("b")]).await;
 
     let draft = shared.root.record("id".into(), r#""a""#.into()).unwrap().begin(true).unwrap();
-    shared.colleague.now().update(|board| Ok(board.done.push(board.todo.remove(0)))).unwrap();
-    shared.converge().await;
+    shared.let_colleague(|board| board.done.push(board.todo.remove(0))).await;
     draft
         .commit(json!({"id": "a", "title": ""}).to_string(), json!({"id": "a", "title": "Tent"}).to_string())
         .unwrap();

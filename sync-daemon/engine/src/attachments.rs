@@ -118,7 +118,7 @@ impl Attachments {
     /// Asks an app's daemons which attachments there are, without downloading them. It waits for a connection.
     ///
     /// # Errors
-    /// [`PeerError::NotCarried`](sync_daemon_store::internal::error::PeerError::NotCarried) if the app may not read the document.
+    /// [`PeerError::NotCarried`] if the app may not read the document.
     pub async fn refresh(&self) -> Result<(), AttachmentError> {
         let files = self.of_current_document().await?;
         let mut heads = files.watch(layout::heads(&files.prefix()?, None)).await?;
@@ -145,7 +145,7 @@ impl Attachments {
     /// give up; the next call continues where that one has stopped.
     ///
     /// # Errors
-    /// [`AttachmentError::Deleted`]; [`PeerError::NotCarried`](sync_daemon_store::internal::error::PeerError::NotCarried) if the app
+    /// [`AttachmentError::Deleted`]; [`PeerError::NotCarried`] if the app
     /// may not read the document. After [`AttachmentError::Damaged`], `sink` has a part of the file that must be discarded.
     pub async fn read_into(
         &self,

@@ -68,7 +68,7 @@ fn keys_apply_in_order_without_the_tasks_of_the_client_and_are_saved_later() {
         (tempfile::tempdir().unwrap(), Builder::new_current_thread().enable_all().build().unwrap());
     let (client, board) = runtime.block_on(open(config(None, Some(dir.path()))));
     let typed = "the quick brown fox ".repeat(100);
-    for (count, key) in typed.chars().enumerate() {
+    for (count, key) in typed.char_indices() {
         type_into_body(&board, &key.to_string());
         assert_eq!(board.get().unwrap().body, typed[..=count]);
     }
