@@ -19,10 +19,11 @@ Workloads = dict[str, Callable[[int], object]]
 
 KEY = "Type a key"
 FIELD = "Change a field of one card"
+APPEND = "Append a card"
 READ = "Read 1,000 cards as dicts"
 READ_TYPED = "Read them as dataclasses"
 WHOLE = "Change a field through the whole board"
-STEPS = {KEY: 1000, FIELD: 1000, READ: 20, READ_TYPED: 20, WHOLE: 10}
+STEPS = {KEY: 1000, FIELD: 1000, READ: 20, READ_TYPED: 20, WHOLE: 10, APPEND: 200}
 
 
 @dataclass
@@ -39,18 +40,23 @@ class Board:
     cards: list[Card] = field(default_factory=list)
 
 
-CARDS = [Card(f"card-{n}", f"Title of card {n}", f"Some notes on card {n}.", n, n % 2 == 0) for n in range(1000)]
+def new_card(number: int) -> Card:
+    return Card(f"card-{number}", f"Title of card {number}", f"Some notes on card {number}.", number, number % 2 == 0)
+
+
+CARDS = [new_card(-number) for number in range(1, 1001)]
 
 
 def ours(client: Client) -> Workloads:
     board = client.create("board", Board(CARDS), Board(), Shape().text("/cards/*/notes"))
     untyped = board.at("", dict)
+    cards = board.at("/cards", list[Card])
     card = board.record(Card, CARDS[EDITED].id)
     notes = card.field("/notes")
 
     def change_field(step: int) -> None:
         with card.edit() as draft:
-            draft.rank = -step - 1
+            draft.rank = step
 
     def change_through_board(step: int) -> None:
         with board.edit() as draft:
@@ -62,15 +68,20 @@ def ours(client: Client) -> Workloads:
         READ: lambda _: untyped.get(),
         READ_TYPED: lambda _: board.get(),
         WHOLE: change_through_board,
+        APPEND: lambda step: cards.append(new_card(step)),
     }
 
 
 def with_pycrdt() -> Workloads:
     doc: pycrdt.Doc[Any] = pycrdt.Doc()
     cards = doc.get("cards", type=pycrdt.Array)
+
+    def append(source: Card) -> None:
+        cards.append(pycrdt.Map({**asdict(source), "notes": pycrdt.Text(source.notes)}))
+
     with doc.transaction():
         for source in CARDS:
-            cards.append(pycrdt.Map({**asdict(source), "notes": pycrdt.Text(source.notes)}))
+            append(source)
     # An app that stores or syncs needs the bytes of each edit.
     updates: list[bytes] = []
     doc.observe(lambda event: updates.append(event.update))
@@ -78,26 +89,28 @@ def with_pycrdt() -> Workloads:
     notes = card["notes"]
     return {
         KEY: lambda step: notes.insert(step, "x"),
-        FIELD: lambda step: card.__setitem__("rank", -step - 1),
+        FIELD: lambda step: card.__setitem__("rank", step),
         READ: lambda _: cards.to_py(),
         READ_TYPED: lambda _: [Card(**entries) for entries in cards.to_py() or []],
+        APPEND: lambda step: append(new_card(step)),
     }
 
 
 def with_loro() -> Workloads:
     doc = loro.LoroDoc()
     cards = doc.get_movable_list("cards")
-    containers: list[tuple[Any, Any]] = []
-    for source in CARDS:
+
+    def append(source: Card) -> tuple[Any, Any]:
         record: Any = cards.push_container(loro.LoroMap())
         for key, value in asdict(source).items():
             if key != "notes":
                 record.insert(key, value)
         text = record.insert_container("notes", loro.LoroText())
         text.insert(0, source.notes)
-        containers.append((record, text))
-    doc.commit()
-    card, notes = containers[EDITED]
+        doc.commit()
+        return record, text
+
+    card, notes = [append(source) for source in CARDS][EDITED]
     updates: list[bytes] = []
 
     def keep(update: bytes) -> bool:
@@ -109,14 +122,20 @@ def with_loro() -> Workloads:
         doc.commit()
 
     def change_field(step: int) -> None:
-        card.insert("rank", -step - 1)
+        card.insert("rank", step)
         doc.commit()
 
     def read(_: int) -> Any:
         return cards.get_deep_value()
 
     doc.subscribe_local_update(keep).detach()
-    return {KEY: type_key, FIELD: change_field, READ: read, READ_TYPED: lambda step: [Card(**entries) for entries in read(step)]}
+    return {
+        KEY: type_key,
+        FIELD: change_field,
+        READ: read,
+        READ_TYPED: lambda step: [Card(**entries) for entries in read(step)],
+        APPEND: lambda step: append(new_card(step)),
+    }
 
 
 def microseconds(workload: Callable[[int], object], steps: int) -> float:

@@ -11,8 +11,8 @@ pub use crdt_doc::internal::{CELL_TYPES, Outline, Runs, Splice};
 #[cfg(feature = "serde")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{
-    IdScope, Passage, Reading, ShapeRule, UNASSIGNED_IDS, ValueReader, block_id, diff_lines, is_other_record,
-    match_passages, merge_readings, record_id,
+    IdScope, Passage, Reading, ShapeRule, UNASSIGNED_IDS, ValueReader, block_id, change_structs, diff_lines,
+    is_other_record, match_passages, merge_readings, record_id,
 };
 #[cfg(feature = "yjs")]
 #[doc(no_inline)]

@@ -132,6 +132,22 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     assert.deepEqual(doc.toJSON().done, [{ ...tent, title: 'Tent', notes: 'big tent' }])
   })
 
+  test('an appended card has its shape, and the default of a new counter counts once', async t => {
+    const { daemon, app, doc, sync } = await pair(t, language)
+    const other = await startApp(t, language, { server: daemon.url })
+    await app.append('tent')
+    await other.append('stove')
+    await eventually(async () => idsOf((await other.get()).todo).sort(), ['stove', 'tent'])
+    await other.suspend()
+    assert.deepEqual([await app.addToStock('tent', -1), await other.addToStock('tent', -2)], [9, 8])
+    await Promise.all([app.vote('tent'), other.vote('tent')])
+    await other.resume()
+    await other.waitSynced()
+    await sync()
+    const { stock, votes } = doc.toJSON().todo.find(({ id }) => id === 'tent')
+    assert.deepEqual([stock, votes], [7, 2])
+  })
+
   test('null, dates, bytes, floats, large integers and emoji are written as in JavaScript', async t => {
     const { app, doc, sync } = await pair(t, language)
     await app.writeSample()
@@ -440,9 +456,13 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
   test('a viewer has nothing to send, and a wait for refused edits fails', async t => {
     const { daemon, sign } = await daemonWithKeys(t)
     const tokenFile = join(newDirectory(t), 'token')
-    writeFileSync(tokenFile, sign({ read: ['*'] }))
+    writeFileSync(tokenFile, sign({ read: ['boards/*'] }))
     const app = await startApp(t, language, { server: daemon.url, tokenFile })
+    await app.open('secrets/a')
     await app.subscribe('boards/')
+    await app.closeDocument()
+    await app.forget('secrets/a')
+    await app.open(NAME)
     assert.deepEqual(await app.clientStatus(), { isConnected: true, unsentEdits: 0, error: null })
     await app.setTitle('not allowed')
     await fails(app.subscribe('boards/'), 'refused', /may not write/)

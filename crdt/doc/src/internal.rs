@@ -11,7 +11,7 @@ pub use crate::graph::derived::Purpose as DerivedPurpose;
 pub use crate::hosting::*;
 #[cfg(feature = "serde")]
 #[doc(no_inline)]
-pub use crate::reconcile::{Reader as ValueReader, Reading, merge_readings};
+pub use crate::reconcile::{Reader as ValueReader, Reading, change_structs, merge_readings};
 #[doc(no_inline)]
 pub use crate::state::nodes::{NodeNumber, ShownNode};
 #[doc(no_inline)]

@@ -42,7 +42,7 @@ mod write;
 mod writer;
 
 pub use calls::restore::Excerpt;
-pub use calls::untyped::{Reading, merge_readings};
+pub use calls::untyped::{Reading, change_structs, merge_readings};
 pub use form::Overlap;
 pub use moves::unread::Reader;
 pub use shape::Shape;

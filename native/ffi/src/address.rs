@@ -45,6 +45,17 @@ impl Address {
         Address(steps)
     }
 
+    /// The address of the map that the part is in, and the part's key there. `None` for the root and for a record.
+    pub(crate) fn split_key(&self) -> Option<(Address, String)> {
+        let (Step::Key(key), parent) = self.0.split_last()? else { return None };
+        Some((Address(parent.to_vec()), key.replace("~1", "/").replace("~0", "~")))
+    }
+
+    /// Whether the part's map is there, and lacks its key.
+    pub(crate) fn is_absent(&self, root: &Value) -> Result<bool> {
+        Ok(root.pointer(&self.pointer(root)?).is_none())
+    }
+
     /// The JSON pointer that leads to the part now. Its last key may have no value.
     pub(crate) fn pointer(&self, root: &Value) -> Result<String> {
         let mut pointer = String::new();
@@ -74,8 +85,11 @@ impl Address {
     }
 
     fn value_at<'a>(&self, root: &'a Value, pointer: &str) -> Result<&'a Value> {
-        root.pointer(pointer)
-            .ok_or_else(|| NotFound.because(format_args!("the document has nothing at {self}")))
+        root.pointer(pointer).ok_or_else(|| {
+            NotFound.because(format_args!(
+                "the document has nothing at {self}; give the part a default, or update its parent"
+            ))
+        })
     }
 
     /// The pointer of a record below its parent.

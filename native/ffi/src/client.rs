@@ -21,6 +21,9 @@ use crate::token::TokenRequests;
 /// How often a wait for all documents looks at their progress.
 const PROGRESS_CHECK: Duration = Duration::from_millis(50);
 
+/// The memory for closed documents. The client's own default would be too much for a phone.
+const CACHE_BYTES: usize = 16 << 20;
+
 /// The settings of a client.
 #[derive(Debug, uniffi::Record)]
 pub struct RawOptions {
@@ -61,6 +64,7 @@ pub async fn start_raw_client(options: RawOptions) -> Result<Arc<RawClient>> {
     config.daemons = Vec::from_iter(options.server);
     config.data_dir = Some(options.directory.into());
     config.credentials.access_token = options.token.as_deref().map(access_token);
+    config.cache_bytes = CACHE_BYTES;
     config.authority_pem = options.authority;
 
     let client = whole(async { Ok(Client::start(config).await?) }).await?;
@@ -86,7 +90,7 @@ impl RawClient {
     ) -> Result<Arc<RawDocument>> {
         let running = self.running.get()?;
         let name: DocId = name.parse()?;
-        let initial = Content::parse(&initial)?;
+        let initial = Content::parse_initial(&initial)?;
         let content = content.as_deref().map(Content::parse).transpose()?;
         let open =
             async move { running.documents.open(&running.client, &name, initial, rules, content).await };

@@ -1,6 +1,6 @@
 //! [`Content`]: a value of an app whose types Rust does not know. It crosses as the JSON of [`Value::to_json`].
 
-use crdt::doc::Value;
+use crdt::doc::{Scalar, Value};
 use serde::{Deserialize, Serialize, Serializer};
 use sync_daemon_client::AttachmentRef;
 
@@ -14,6 +14,35 @@ pub(crate) struct Content(pub(crate) Value);
 impl Content {
     pub(crate) fn parse(json: &str) -> Result<Self> {
         Ok(Content(Value::parse_json(json)?))
+    }
+
+    /// Initial content appears once only if all devices write the same, and JavaScript writes a whole float as an integer.
+    pub(crate) fn parse_initial(json: &str) -> Result<Self> {
+        let mut value = Value::parse_json(json)?;
+        make_whole_floats_integers(&mut value);
+        Ok(Content(value))
+    }
+}
+
+/// JavaScript's `Number.MAX_SAFE_INTEGER`.
+const MAX_SAFE_INTEGER: f64 = ((1_u64 << 53) - 1) as f64;
+
+fn make_whole_floats_integers(value: &mut Value) {
+    match value {
+        Value::Scalar(Scalar::Float(number)) if number.fract() == 0.0 && number.abs() <= MAX_SAFE_INTEGER => {
+            *value = Value::from(*number as i64);
+        }
+        Value::Scalar(_) => {}
+        Value::List(elements) => {
+            for element in elements {
+                make_whole_floats_integers(element);
+            }
+        }
+        Value::Map(entries) => {
+            for entry in entries.values_mut() {
+                make_whole_floats_integers(entry);
+            }
+        }
     }
 }
 

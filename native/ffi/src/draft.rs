@@ -1,7 +1,5 @@
 //! [`RawDraft`]: one update, whose closure runs in the app's language.
 //!
-//! The document goes on merging while the closure runs, so an update is saved like a form:
-//!
 //! ```text
 //! stored   {title: "Tent", votes: 1, color: "red"}   the part when the update began
 //! before   {title: "Tent", votes: 1, done: false}    what the app's type has read from that
@@ -9,13 +7,16 @@
 //! edited   {title: "Tent", votes: 2, color: "red"}   `stored` with the closure's changes
 //! ```
 //!
-//! The difference between `stored` and `edited` is then merged with whatever has arrived since. So the closure runs once, however
-//! busy the document is. Keys that the type does not know stay, and defaults that nobody has changed are not written.
+//! Only the difference between `before` and `after` is written. So keys that the type does not know stay, and defaults that nobody
+//! has changed are not written.
+//!
+//! The document goes on merging while the closure runs. If the part has changed by the end, the update is saved like a form, from
+//! `stored` to `edited`. So the closure runs once, however busy the document is.
 
 use std::sync::Arc;
 
-use crdt::doc::{Overlap, Shape, Value};
-use crdt::internal::{Reading, merge_readings};
+use crdt::doc::{Overlap, Value};
+use crdt::internal::{Reading, change_structs, merge_readings};
 use serde_json::{Value as Json, json};
 
 use crate::address::Address;
@@ -34,6 +35,7 @@ pub struct RawDraft(Closable<Draft>);
 struct Draft {
     opened: Arc<Opened>,
     address: Address,
+    absent: Option<Absent>,
     undoable: bool,
     /// Where the part was when the update began.
     pointer: String,
@@ -41,12 +43,34 @@ struct Draft {
     _turn: Turn,
 }
 
+/// A part whose key has no value. It is updated as the only field that the app knows of the map around it.
+#[derive(Debug)]
+struct Absent {
+    key: String,
+    default: String,
+}
+
 impl RawDraft {
-    pub(crate) fn begin(opened: Arc<Opened>, address: Address, undoable: bool) -> Result<Self> {
+    pub(crate) fn begin(
+        opened: Arc<Opened>,
+        mut address: Address,
+        default: Option<String>,
+        undoable: bool,
+    ) -> Result<Self> {
         let turn = opened.wait_for_turn()?;
-        let copy = |root: &Value| address.find(root).map(|(pointer, part)| (pointer, part.clone()));
-        let (pointer, stored) = opened.handle().with_value(copy)??;
-        let draft = Draft { opened, address, undoable, pointer, stored, _turn: turn };
+        let mut absent = None;
+        let (pointer, stored) = opened.handle().with_value(|root| -> Result<_> {
+            if let Some(default) = default
+                && address.is_absent(root)?
+                && let Some((parent, key)) = address.split_key()
+            {
+                address = parent;
+                absent = Some(Absent { key, default });
+            }
+            let (pointer, part) = address.find(root)?;
+            Ok((pointer, part.clone()))
+        })??;
+        let draft = Draft { opened, address, absent, undoable, pointer, stored, _turn: turn };
         Ok(RawDraft(Closable::new("update", draft)))
     }
 
@@ -59,7 +83,10 @@ impl RawDraft {
 impl RawDraft {
     /// The part as JSON, as it was when the update began.
     pub fn read(&self) -> Result<String> {
-        self.0.with(|draft| to_json(&draft.stored))
+        self.0.with(|draft| match &draft.absent {
+            Some(absent) => Ok(absent.default.clone()),
+            None => to_json(&draft.stored),
+        })
     }
 
     /// Writes the difference between two values of the app's type, and ends the update. `before` is what the type has read.
@@ -91,29 +118,44 @@ impl RawDraft {
 }
 
 impl Draft {
-    fn write(self, before: &str, base: Option<&str>, after: &str) -> Result<Vec<Overlap>> {
-        let shape = self.opened.shape_at(&self.pointer);
-        let after = reading(after, &shape)?;
-        // Only the app's new value has to fit the shape. What others have written must not keep the app from editing.
-        let lenient = shape.lenient();
-        let before = reading(before, &lenient)?;
-        let base = base.map(|base| reading(base, &lenient)).transpose()?;
-        let (edited, mut overlaps) = merge_readings(&self.stored, &before, base.as_ref(), after)?;
+    /// `after` was made of `before`, or of `base` if there is one.
+    fn write(&self, before: &str, base: Option<&str>, after: &str) -> Result<Vec<Overlap>> {
+        let (before, mut after) = (self.parse(before)?, self.parse(after)?);
+        let mut overlaps = Vec::new();
+        if let Some(base) = base {
+            let shape = self.opened.shape_at(&self.pointer).lenient();
+            let [now, base, edited] =
+                [&before, &self.parse(base)?, &after].map(|it| Reading::of_serialized(it, &shape));
+            (after.0, overlaps) = merge_readings(&before.0, &now?, Some(&base?), edited?)?;
+        }
 
-        let (stored, edited) = (Content(self.stored), Content(edited));
-        let handle = self.opened.handle();
-        let handle = if self.undoable { handle.clone() } else { handle.without_undo() };
+        let handle = self.opened.editor(self.undoable);
         let late_overlaps = handle.now().edit(|doc, now| -> Result<_> {
             // The record may have moved, and only inside an edit does it stay where it is found.
-            let pointer = handle.with_value(|root| self.address.find(root).map(|(pointer, _)| pointer))??;
-            let shape = self.opened.shape_at(&pointer).lenient();
+            let look =
+                |root: &Value| self.address.find(root).map(|(pointer, part)| (pointer, *part == self.stored));
+            let (pointer, is_unchanged) = handle.with_value(look)??;
+            let shape = self.opened.shape_at(&pointer);
+            if is_unchanged {
+                doc.transact(now, |tx| tx.update_structs(&pointer, &shape, &before, &after))?;
+                return Ok(Vec::new());
+            }
+            let after = Reading::of_serialized(&after, &shape)?;
+            // Only the app's new value has to fit the shape. What others have written must not keep the app from editing.
+            let shape = shape.lenient();
+            let edited =
+                Content(change_structs(&self.stored, Reading::of_serialized(&before, &shape)?, after));
+            let stored = Content(self.stored.clone());
             Ok(doc.transact(now, |tx| tx.update_from(&pointer, &shape, &stored, &edited))?)
         })??;
         overlaps.extend(late_overlaps);
         Ok(overlaps)
     }
-}
 
-fn reading(json: &str, shape: &Shape) -> Result<Reading> {
-    Ok(Reading::of_serialized(&Content::parse(json)?, shape)?)
+    /// A value of the app, as a value of what `address` names.
+    fn parse(&self, json: &str) -> Result<Content> {
+        let content = Content::parse(json)?;
+        let Some(Absent { key, .. }) = &self.absent else { return Ok(content) };
+        Ok(Content(Value::map_of([(key.clone(), content.0)])))
+    }
 }

@@ -27,6 +27,11 @@ impl Opened {
         &self.handle
     }
 
+    /// The handle for an edit, which undo skips unless it is `undoable`.
+    pub(crate) fn editor(&self, undoable: bool) -> Handle<Content> {
+        if undoable { self.handle.clone() } else { self.handle.without_undo() }
+    }
+
     pub(crate) fn shape_at(&self, pointer: &str) -> Shape {
         self.shape.at(pointer)
     }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sync_daemon::{Peer, PeerConfig};
 use sync_daemon_client::{AttachmentRef, Client, ClientConfig, Handle, OpenOptions};
-use sync_daemon_ffi::{RawClient, RawDocument, RawOptions, RawPart, RawRule, start_raw_client};
+use sync_daemon_ffi::{RawClient, RawDocument, RawOptions, RawPart, RawRule, RawUnit, start_raw_client};
 
 const RULES: [(&str, &str); 3] = [("text", "/*/*/notes"), ("counter", "/*/*/votes"), ("set", "/*/*/tags")];
 
@@ -321,6 +321,54 @@ async fn a_reference_to_an_attachment_is_replaced_as_a_whole() {
         before = after;
     }
     assert_ne!(containers[0], containers[1]);
+}
+
+/// Two devices that each wrote the default with their change counted it twice.
+#[test]
+fn the_default_of_a_counter_counts_once() {
+    let mut docs = [1, 2].map(|id| Doc::new(crdt::ReplicaId::from_u128(id)));
+    let shape = Shape::new().counter("/stock").declared();
+    for doc in &mut docs {
+        doc.transact(0, |tx| tx.update_structs("", &shape, &json!({"stock": 10}), &json!({"stock": 9})))
+            .unwrap();
+    }
+    let [mut first, second] = docs;
+    first.merge(&second).unwrap();
+    assert_eq!(first.get("/stock"), Some(8.into()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_that_changes_its_variant_keeps_the_keys_that_the_app_does_not_know() {
+    let world = World::start().await;
+    let rule = RawRule { name: "tag".into(), pattern: "/blocks/*".into(), field: "type".into() };
+    let rules = vec![rule, RawRule { name: "text".into(), pattern: "/notes".into(), field: String::new() }];
+    let board = |block| json!({"blocks": [block]}).to_string();
+    for is_busy in [false, true] {
+        let stored = board(json!({"id": "a", "type": "note", "body": "x", "color": "blue"}));
+        let document =
+            world.app.open_document(format!("{is_busy}"), "{}".into(), rules.clone(), Some(stored));
+        let root = document.await.unwrap().root().unwrap();
+        let draft = root.begin(true).unwrap();
+        if is_busy {
+            let notes = root.at("/notes".into()).unwrap().open_field(RawUnit::Utf16).unwrap();
+            notes.replace(0, 0, "typed meanwhile".into()).unwrap();
+        }
+        let before = board(json!({"id": "a", "type": "note", "body": "x"}));
+        draft.commit(before, board(json!({"id": "a", "type": "picture", "width": 640}))).unwrap();
+
+        let value: serde_json::Value = serde_json::from_str(&root.read().unwrap()).unwrap();
+        let block = &value["blocks"][0];
+        assert_eq!((&block["type"], &block["color"]), (&json!("picture"), &json!("blue")), "{value}");
+    }
+}
+
+/// With `1.0` here and `1` in JavaScript, an initial list appeared twice.
+#[tokio::test(flavor = "multi_thread")]
+async fn whole_floats_in_initial_content_are_written_as_in_javascript() {
+    let world = World::start().await;
+    let initial = json!({"zooms": [0.5, 1.0, 1e300]}).to_string();
+    let document = world.app.open_document("a".into(), initial, Vec::new(), None).await.unwrap();
+    assert_eq!(document.root().unwrap().read().unwrap(), json!({"zooms": [0.5, 1, 1e300]}).to_string());
 }
 
 /// The file has the JSON of the sample that each language writes and reads in the scenarios.

@@ -1,6 +1,5 @@
 """`Client` and `Document`: the same calls for a plain script or a thread of a web framework."""
 
-import asyncio
 import builtins
 from collections.abc import Callable
 from functools import partial
@@ -8,7 +7,7 @@ from typing import Self, TypeVar
 
 from ._client import AsyncClient
 from ._document import AsyncDocument, BaseDocument, FilePath
-from ._loop import block_on
+from ._loop import block_on, on_daemon_thread
 from ._records import Attachment, ClientStatus, DroppedCopy
 from ._shape import NO_RULES, Shape
 
@@ -64,7 +63,7 @@ class Client:
         authority: bytes | None = None,
         name: str = "python",
     ) -> None:
-        source = partial(asyncio.to_thread, token) if callable(token) else token
+        source = partial(on_daemon_thread, token) if callable(token) else token
         self._async = block_on(AsyncClient(directory, server, token=source, authority=authority, name=name).start())
 
     def __enter__(self) -> Self:

@@ -4,7 +4,7 @@ import json
 import logging
 from typing import Any, Generic, TypeVar, cast
 
-from ._converters import converter_for, hidden_elements
+from ._converters import Reading, converter_for, reading
 from ._errors import InvalidError
 from ._records import Hidden
 from ._scalars import Misfit
@@ -38,14 +38,14 @@ class Codec(Generic[T]):
         # All tags start with a dollar sign. Without any, an untyped dict is just what the parser gives.
         if self._is_plain_dict and text.startswith("{") and '"$' not in text:
             return json.loads(text), []
-        hidden: list[Hidden] = []
-        earlier = hidden_elements.set(hidden)
+        present = Reading()
+        earlier = reading.set(present)
         try:
-            return cast(T, self._converter.read(json.loads(text))), hidden
+            return cast(T, self._converter.read(json.loads(text))), present.hidden
         except Misfit as misfit:
             raise InvalidError(f"the document does not fit the app's type: {misfit}") from None
         finally:
-            hidden_elements.reset(earlier)
+            reading.reset(earlier)
 
 
 UNTYPED = Codec[Any](Any)

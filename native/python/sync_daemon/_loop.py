@@ -7,7 +7,8 @@ notebook, and leaves that thread free to handle Ctrl-C.
 import asyncio
 import os
 import threading
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -34,6 +35,21 @@ _background = _BackgroundLoop()
 # A forked child lacks the loop's thread. With a new one, its calls reach the library, which refuses them.
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_background.reset)
+
+
+async def on_daemon_thread(function: Callable[[], T]) -> T:
+    """Like `asyncio.to_thread`, except that a function which never returns does not keep the interpreter from exiting."""
+    result: Future[T] = Future()
+
+    def call() -> None:
+        if result.set_running_or_notify_cancel():
+            try:
+                result.set_result(function())
+            except Exception as error:  # noqa: BLE001
+                result.set_exception(error)
+
+    threading.Thread(target=call, daemon=True).start()
+    return await asyncio.wrap_future(result)
 
 
 def block_on(coroutine: Coroutine[Any, Any, T], timeout: float | None = None) -> T:

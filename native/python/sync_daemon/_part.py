@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import EllipsisType
 from typing import Generic, TypeVar
 from uuid import UUID
 
@@ -32,10 +33,17 @@ class Part(Generic[T]):
         self._codec = codec
         self._has_warned = False
 
-    def at(self, path: str, kind: type[P]) -> Part[P]:
-        """The part at a JSON pointer inside this one. To reach into a list, use `record`."""
+    def at(self, path: str, kind: type[P], *, default: P | EllipsisType = ...) -> Part[P]:
+        """The part at a JSON pointer inside this one, which reads as `default` while its key is absent.
+
+        To reach into a list, use `record`.
+        """
+        codec = Codec[P](kind)
         with translated:
-            return Part(self._part.at(path), Codec(kind))
+            part = self._part.at(path)
+            if not isinstance(default, EllipsisType):
+                part = part.or_default(codec.encode(default))
+        return Part(part, codec)
 
     def record(self, kind: type[P], id: str | int | UUID, *, key: str = "id") -> Part[P]:
         """The record with this id, at any depth inside this part. It follows the record when that moves."""
@@ -55,7 +63,7 @@ class Part(Generic[T]):
             return Stream(self._part.watch(), self._decode)
 
     def hidden(self) -> list[Hidden]:
-        """The elements that `get` leaves out, because they do not fit their type. Updates keep them."""
+        """The elements and fields that `get` leaves out, because they do not fit their type. Updates keep them."""
         with translated:
             text = self._part.read()
         return self._codec.decode_fitting(text)[1]
@@ -74,6 +82,12 @@ class Part(Generic[T]):
         """Like `edit`, for immutable values: `change` returns the new value. It is called once."""
         with self._draft(undoable) as (draft, value, before):
             self._commit(draft, before, change(value))
+
+    def append(self: Part[list[P]], element: P, *, undoable: bool = True) -> None:
+        """Adds an element at the end of a list. Unlike an update, it does not read the list."""
+        elements = self._codec.encode([element])
+        with translated:
+            self._part.append(elements, undoable)
 
     def update_from(self, base: T, edited: T) -> list[Overlap]:
         """Saves a form: writes what differs between `base`, which the form showed at first, and `edited`.
@@ -114,5 +128,5 @@ class Part(Generic[T]):
         # A mistake in a dataclass would otherwise look like an empty list.
         if hidden and not self._has_warned:
             self._has_warned = True
-            log.warning("elements that do not fit the app's type are hidden; the first of %d: %s", len(hidden), hidden[0].reason)
+            log.warning("values that do not fit the app's type are hidden; the first of %d: %s", len(hidden), hidden[0].reason)
         return value

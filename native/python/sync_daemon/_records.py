@@ -99,10 +99,10 @@ class Overlap:
 
 @dataclass(frozen=True)
 class Hidden:
-    """An element of a list, set or dict that does not fit its type, such as a record of a later release."""
+    """An element or a field that does not fit its type, such as a record of a later release."""
 
     value: Any
-    """The element as dicts and lists."""
+    """The stored value as dicts and lists."""
     reason: str
     """Why it does not fit."""
 

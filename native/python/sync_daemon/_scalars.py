@@ -4,6 +4,7 @@ import math
 import re
 from collections.abc import Callable
 from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal, InvalidOperation
 from reprlib import repr as brief
 from typing import Any
 from uuid import UUID
@@ -12,6 +13,7 @@ from uuid import UUID
 Convert = Callable[[Any], Any]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_DAY_LENGTH = len("2030-01-31")
 _NON_FINITE = {"NaN": math.nan, "Infinity": math.inf, "-Infinity": -math.inf}
 _HEX = re.compile("(?:[0-9a-f]{2})*")
 
@@ -118,7 +120,7 @@ def _read_datetime(value: Any) -> datetime:
     try:
         if not isinstance(value, str):
             return _EPOCH + timedelta(milliseconds=_read_float(value))
-        is_day = len(value) == len("2030-01-31")
+        is_day = len(value) == _DAY_LENGTH
         time = datetime.fromisoformat(f"{value}T00:00Z" if is_day else value.upper())
         if time.tzinfo is not None:
             return time.astimezone(UTC)
@@ -140,6 +142,9 @@ def _write_datetime(value: Any) -> str:
 
 
 def _read_date(value: Any) -> date:
+    # A time is no date, or `date | datetime` would cut one off.
+    if not isinstance(value, str) or len(value) != _DAY_LENGTH:
+        raise expected("a date", value)
     return _read_datetime(value).date()
 
 
@@ -162,6 +167,20 @@ def _write_uuid(value: Any) -> str:
     return str(value)
 
 
+def _read_decimal(value: Any) -> Decimal:
+    """A decimal is stored as its digits, but another app may have written a number."""
+    try:
+        return Decimal(str(value))
+    except InvalidOperation:
+        raise expected("a Decimal", value) from None
+
+
+def _write_decimal(value: Any) -> str:
+    if not isinstance(value, Decimal):
+        raise expected("a Decimal", value)
+    return str(value)
+
+
 # How each type is read and written. A subclass comes before its base, because an untyped value takes the first that it is.
 SCALARS: dict[type, tuple[Convert, Convert]] = {
     str: (_str, _str),
@@ -172,5 +191,6 @@ SCALARS: dict[type, tuple[Convert, Convert]] = {
     bytes: (_read_bytes, _write_bytes),
     datetime: (_read_datetime, _write_datetime),
     date: (_read_date, _write_date),
+    Decimal: (_read_decimal, _write_decimal),
     UUID: (_read_uuid, _write_uuid),
 }

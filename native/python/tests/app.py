@@ -59,6 +59,7 @@ class User:
 
 
 SHAPE = Shape().text("/todo/*/notes").text("/done/*/notes").counter("/todo/*/votes").counter("/done/*/votes").set("/tags")
+SHAPE = SHAPE.counter("/todo/*/stock")
 
 SAMPLE = Sample(
     nothing=None,
@@ -263,6 +264,15 @@ class App:
     async def add(self, id, notes):
         with self.board.edit() as board:
             board.todo.append(Card(id, notes=notes))
+
+    async def append(self, id):
+        self.board.at("/todo", list[Card]).append(Card(id))
+
+    async def addToStock(self, id, amount):
+        """No card has this key at first."""
+        stock = self.board.record(Card, id).at("/stock", int, default=10)
+        stock.update(lambda count: count + amount)
+        return stock.get()
 
     async def addMany(self, count):
         with self.board.edit() as board:

@@ -123,7 +123,7 @@ def test_the_interpreter_saves_and_exits_with_a_client_open(tmp_path):
     script = """
         import sys, threading
         from sync_daemon import Client
-        note = Client(sys.argv[1], token=lambda: "any").open("a", {"runs": 0})
+        note = Client(sys.argv[1], token=threading.Event().wait).open("a", {"runs": 0})
         threading.Thread(target=lambda: list(note.values()), daemon=True).start()
         with note.edit() as draft:
             draft["runs"] += 1

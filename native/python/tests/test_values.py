@@ -3,10 +3,11 @@
 import logging
 import math
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, date, datetime, timedelta, timezone
+from decimal import Decimal
 from enum import Enum
-from typing import Any, Literal, NewType
+from typing import Any, Literal, NamedTuple, NewType, NotRequired, TypedDict
 from uuid import UUID
 
 import pytest
@@ -37,6 +38,16 @@ class Node:
     children: "list[Node]" = field(default_factory=list)
 
 
+class Size(NamedTuple):
+    width: int
+    height: int = 0
+
+
+class Options(TypedDict):
+    size: Size
+    label: NotRequired[str]
+
+
 Email = NewType("Email", str)
 
 
@@ -55,6 +66,10 @@ class Everything:
     by_name: dict[str, int] = field(default_factory=dict)
     tree: Node | None = None
     extra: Any = None
+    price: Decimal = Decimal(0)
+    moment: date | datetime | None = None
+    options: Options | None = None
+    by_key: dict[int | Color | UUID, bool] = field(default_factory=dict)
 
 
 SHAPE = Shape().set("/tags").tag("/blocks/*", "type")
@@ -98,6 +113,10 @@ def everything(rng):
         by_name={rng.choice(STRINGS): 1 for _ in range(rng.randrange(3))},
         tree=rng.choice([None, tree(rng)]),
         extra=untyped(rng),
+        price=Decimal(rng.randrange(999)) / 100,
+        moment=rng.choice([None, date(2030, 1, 31), datetime(2030, 1, 31, 12, tzinfo=zone)]),
+        options=rng.choice([None, {"size": Size(1)}, {"size": Size(2, 3), "label": "a"}]),
+        by_key={rng.choice([*INTEGERS, *Color, UUID(int=7)]): True for _ in range(rng.randrange(3))},
     )
 
 
@@ -122,8 +141,10 @@ def test_whatever_is_written_over_any_value_reads_back(client):
         ("color", "green", "/color"),
         ("email", "\ud83d", "surrogate"),
         ("blocks", [{"type": "note"}], "/blocks/0"),
-        ("by_name", {1: 1}, "keys are strings"),
+        ("by_name", {1: 1}, "expected a str"),
         ("extra", object(), "/extra"),
+        ("options", {"size": Size(1), "typo": 1}, "only the keys"),
+        ("tree", make_dataclass("Leaf", [("weight", int, 1)], bases=(Node,))(UUID(int=1)), "exactly a Node"),
     ],
 )
 def test_a_value_that_does_not_fit_writes_nothing(client, name, value, message):
@@ -173,3 +194,30 @@ def test_unfit_elements_of_any_kind_are_hidden_reported_and_kept(client, caplog)
 
     narrow.update(lambda _: Narrow([1], {Color.BLUE}, {}))
     assert wide.get() == {"numbers": [1, "two"], "colors": ["blue", "green"], "by_name": {"b": "two"}}
+
+
+def test_an_unfit_field_outside_a_collection_reads_as_its_default_and_is_kept(client):
+    @dataclass
+    class Settings:
+        header: Note | Poll | None
+        color: Color = Color.RED
+        zoom: int = 1
+
+    wide, narrow = client.open("a", {}), client.open("a", Settings(None))
+    wide.update(lambda _: {"header": {"type": "video"}, "color": "green", "zoom": 1})
+    assert narrow.get() == Settings(None)
+    assert [hidden.value for hidden in narrow.hidden()] == [{"type": "video"}, "green"]
+    with narrow.edit() as draft:
+        draft.zoom = 2
+    assert wide.get() == {"header": {"type": "video"}, "color": "green", "zoom": 2}
+
+
+def test_a_change_inside_a_default_struct_leaves_it_readable(client):
+    @dataclass
+    class Window:
+        size: Size = field(default_factory=lambda: Size(640, 480))
+
+    client.open("a", {"windows": [{"id": "w"}]}).close()
+    window = client.open("a", {}).record(Window, "w")
+    window.update(lambda old: Window(old.size._replace(height=100)))
+    assert window.get() == Window(Size(640, 100))

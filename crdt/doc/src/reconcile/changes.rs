@@ -92,6 +92,38 @@ pub(super) fn apply_as_read(stored: &Value, before: &Node, after: &Node) -> Valu
     attempt.run(Some(stored), (before, after), &|_| false).0.to_value()
 }
 
+/// Like [`apply`], for an app whose structs cannot be asked what they read. They have no aliases, and one that is new may need all its
+/// fields.
+pub(super) fn apply_to_structs<'s>(
+    stored: Option<&'s Value>,
+    versions: (&'s Node, &Node),
+    has_more: &dyn Fn(&Value) -> bool,
+) -> (Node, Vec<&'s Value>) {
+    let attempt = Attempt { defaults: Defaults::OfNewMaps, alias: MAX_ALIASES, ..Attempt::default() };
+    let (node, attempt) = attempt.run(stored, versions, has_more);
+    (node, attempt.moved)
+}
+
+/// Says that the records which can change their variant are structs, so that they keep the keys which the app does not know.
+pub(super) fn mark_variants_as_structs(node: &mut Node) {
+    match node {
+        Node::Scalar(..) => {}
+        Node::List(items, _) => {
+            for item in items {
+                mark_variants_as_structs(item);
+            }
+        }
+        Node::Map(entries, absent, kind) => {
+            if matches!(kind, MapKind::Convertible { .. }) {
+                *absent = Absent::Keep { skipped: Vec::new() };
+            }
+            for entry in entries.values_mut() {
+                mark_variants_as_structs(entry);
+            }
+        }
+    }
+}
+
 impl Skipped {
     fn in_place_of(self, old: &Node) -> Option<Node> {
         Some(match (self, old) {

@@ -59,6 +59,13 @@ pub fn merge_readings(
     Ok((changes::apply_as_read(stored, &now.0, &after), overlaps))
 }
 
+/// Returns `stored` with the changes that [`MapMut::update_structs`] would write.
+pub fn change_structs(stored: &Value, mut before: Reading, mut after: Reading) -> Value {
+    changes::mark_variants_as_structs(&mut before.0);
+    changes::mark_variants_as_structs(&mut after.0);
+    changes::apply_to_structs(Some(stored), (&before.0, &after.0), &|_| false).0.to_value()
+}
+
 impl MapMut<'_> {
     /// Like [`reconcile_with`](Self::reconcile_with), for an app that may have read less than is stored in the records that
     /// it drags.

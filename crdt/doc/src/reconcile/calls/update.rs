@@ -169,6 +169,22 @@ impl MapMut<'_> {
         Ok(overlaps)
     }
 
+    /// Like [`update_with`](Self::update_with), for the structs of another language. `before` is what the app reads from the
+    /// present value, and `after` is what it has made of that.
+    #[doc(hidden)]
+    pub fn update_structs<T: Serialize + DeserializeOwned>(
+        &mut self,
+        path: &str,
+        shape: &Shape,
+        before: &T,
+        after: &T,
+    ) -> Result<(), ValueError> {
+        let stored = self.find(path);
+        self.0.state().check()?;
+        let update = Update { path, shape, stored, reads_alias: false, is_foreign: true, read: reread::<T> };
+        update.write(self, to_node(before), to_node(after))
+    }
+
     /// Reads the value that an update is to change.
     fn begin_update<'a, T: Serialize + DeserializeOwned>(
         &self,
@@ -184,7 +200,7 @@ impl MapMut<'_> {
             Ok(read) => read,
             Err(error) => (read_in_spite_of_error(stored.as_ref(), shape).ok_or(error)?, false),
         };
-        Ok((value, Update { path, shape, stored, reads_alias, read: reread::<T> }))
+        Ok((value, Update { path, shape, stored, reads_alias, is_foreign: false, read: reread::<T> }))
     }
 }
 
@@ -214,6 +230,8 @@ struct Update<'a> {
     stored: Option<Value>,
     /// Whether `stored` lacks the name of a field, because the document has a better value under its alias.
     reads_alias: bool,
+    /// Whether the app's type is in another language, so that `read` gives a value as it is.
+    is_foreign: bool,
     /// Reads a value into the user's type, perhaps without its unfit parts, and serializes that again.
     read: fn(&Value, bool) -> Result<Node, ValueError>,
 }
@@ -266,6 +284,11 @@ impl Update<'_> {
         let mut after = self.with_shape(after, &|| place.clone()).map_err(|error| error.under_all(&keys))?;
         // The change may be what makes the value fit its shape.
         _ = self.shape.apply_at(&mut before, &|| place.clone());
+        let is_foreign = self.is_foreign;
+        if is_foreign {
+            changes::mark_variants_as_structs(&mut before);
+            changes::mark_variants_as_structs(&mut after);
+        }
         let placed = self.shape.with_places_resolved(&mut after, &place);
         let read = |value: &Value| self.reading(value, &|| place.clone());
 
@@ -282,11 +305,18 @@ impl Update<'_> {
                 read(&whole.to_value())?.below(&inner).cloned()
             };
             let shape = &placed.below(&inner);
-            let target = Target { keys, shape, stored: Some(part.stored), reads_alias: false, read: &read };
+            let target = Target {
+                keys,
+                shape,
+                stored: Some(part.stored),
+                reads_alias: false,
+                is_foreign,
+                read: &read,
+            };
             return target.write(map, part.before, part.after);
         }
         let Update { shape, reads_alias, .. } = self;
-        Target { keys, shape, stored: self.stored.as_ref(), reads_alias, read: &read }
+        Target { keys, shape, stored: self.stored.as_ref(), reads_alias, is_foreign, read: &read }
             .write(map, &before, &after)
     }
 }
@@ -297,6 +327,7 @@ struct Target<'a> {
     shape: &'a Shape,
     stored: Option<&'a Value>,
     reads_alias: bool,
+    is_foreign: bool,
     /// What the app would write back after reading a value there.
     read: &'a dyn Fn(&Value) -> Option<Node>,
 }
@@ -336,7 +367,11 @@ impl Target<'_> {
         let reads_back = |value: &Value| (self.read)(value).is_some_and(|read| read.equals(after));
         let containers = LazyCell::new(|| Containers::of(map, &self.keys, self.stored));
         let has_more = |record: &Value| containers.has(record);
-        let (node, moved) = changes::apply(self.stored, (before, after), &reads_back, &has_more);
+        let (node, moved) = if self.is_foreign {
+            changes::apply_to_structs(self.stored, (before, after), &has_more)
+        } else {
+            changes::apply(self.stored, (before, after), &reads_back, &has_more)
+        };
         let mut carried = Vec::new();
         if !moved.is_empty() {
             Carried::find(&node, &mut self.keys.clone(), (&moved, &containers), &mut carried);
