@@ -99,7 +99,7 @@ impl Driver {
         if self.node.kind(doc) == Some(Kind::DELETED) {
             return Ok(());
         }
-        self.node.check_forgettable(doc, &self.outbox.replicated(&self.node, doc))
+        self.node.check_forgettable(doc, &self.outbox.dispensable(&self.node, doc))
     }
 
     /// Drops a document, except for a tombstone. If `is_forced`, edits that no daemon has are dropped too.
@@ -111,7 +111,7 @@ impl Driver {
         if !self.is_saved(doc, &version) {
             return Err(ForgetError::Busy);
         }
-        let durable_version = if is_forced { version } else { self.outbox.replicated(&self.node, doc) };
+        let durable_version = if is_forced { version } else { self.outbox.dispensable(&self.node, doc) };
         self.node.forget(doc, &durable_version, platform::new_identity())?;
         self.outbox.forget(doc);
         self.waiters.mark_changed(doc.clone());

@@ -115,6 +115,12 @@ impl Outbox {
         joined(theirs.chain(self.remote_version(doc)))
     }
 
+    /// The events of a document that an app can drop without a loss. It writes its initial content again when it needs that.
+    pub(super) fn dispensable(&self, node: &Node, doc: &DocId) -> VersionVector {
+        let initial = node.version(doc).map(|version| initial_content(node, version)).unwrap_or_default();
+        self.replicated(node, doc).merged(&initial)
+    }
+
     /// Drops the state of a forgotten document. The store does so by itself.
     pub(super) fn forget(&mut self, doc: &DocId) {
         self.state.remove(doc);
@@ -158,9 +164,7 @@ impl Outbox {
             let sent = joined(known.chain([&theirs]));
             let is_sent = sent.covers(version);
             let is_stranded = !is_sent && membership.is_stranded(node, name, true);
-            // Every app writes the initial content for itself, even one that may only read, so that is no edit of its user.
-            let initial: VersionVector =
-                version.iter().filter(|(author, _)| is_app(node) && is_derived_id(*author)).collect();
+            let initial = initial_content(node, version);
             let waits = lacking(&sent.merged(&initial));
             unsynced += waits;
             stranded += if is_stranded { waits } else { 0 };
@@ -170,7 +174,11 @@ impl Outbox {
             let own = node.durable(name).filter(|_| has_store);
             let undeliverable = is_stranded.then_some(&initial);
             undurable += lacking(&joined(own.into_iter().chain([&theirs]).chain(undeliverable)));
-            all &= !wanted.includes(name) || links.iter().any(|link| node.is_synced(*link, name));
+            // A document that no daemon carries, and that was only opened, is like one that is not here.
+            let is_only_opened = is_stranded && waits == 0 && membership.is_stranded(node, name, false);
+            all &= !wanted.includes(name)
+                || is_only_opened
+                || links.iter().any(|link| node.is_synced(*link, name));
         }
         // Before the first comparison, missing documents are not known.
         let has_compared =
@@ -186,6 +194,11 @@ impl Outbox {
             undurable,
         }
     }
+}
+
+/// The events that every app writes for itself, even one that may only read. They are no edits of its user.
+fn initial_content(node: &Node, version: &VersionVector) -> VersionVector {
+    version.iter().filter(|(author, _)| is_app(node) && is_derived_id(*author)).collect()
 }
 
 fn is_app(node: &Node) -> bool {
