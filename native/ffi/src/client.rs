@@ -103,6 +103,8 @@ impl RawClient {
         let mut query = DocQuery::starting_with(&prefix);
         query.limit = DocQuery::MAX_LIMIT;
         let list = async move {
+            // The list comes from the store, and must show what the app has just done. If the store fails, it comes from memory.
+            let _ = client.wait_all_saved().await;
             let mut names = Vec::new();
             loop {
                 let page = client.list_docs(&query).await?;

@@ -261,7 +261,8 @@ impl Documents {
     }
 
     /// Waits until all edits so far are on this peer's own disk, if it has one.
-    pub(crate) async fn wait_all_saved(&self) -> Result<(), PeerError> {
+    #[doc(hidden)]
+    pub async fn wait_all_saved(&self) -> Result<(), PeerError> {
         let list_unsaved = |driver: &mut Driver| {
             let all = driver.node.versions().map(|(doc, _, version)| (doc, version));
             let unsaved = all.filter(|(doc, version)| !driver.is_saved(doc, version));
