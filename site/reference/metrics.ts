@@ -46,8 +46,8 @@ export function metricsPage(ofDaemon: string, ofMember: string): string {
     '## All daemons',
     "The store's size and free space need a data directory, and the certificate's expiry needs TLS.",
     table(['metric', 'type', 'meaning'], common.map(row)),
-    '## Members of a fleet',
+    '## Daemons of a fleet',
     'A daemon with `--store` adds these. Those of the bus need `--bus`.',
-    table(['metric of a member', 'type', 'meaning'], added.map(row)),
+    table(['metric of a fleet', 'type', 'meaning'], added.map(row)),
   )
 }

@@ -87,7 +87,7 @@ enum Command {
     Put(values::PutArgs),
     /// Add to a document that is a counter or a set
     Add(typed::AddArgs),
-    /// Remove values from a document, or members from a set
+    /// Remove values from a document, or elements from a set
     Rm(values::RmArgs),
     /// Edit a text field of a document
     Edit(edit::EditArgs),

@@ -20,7 +20,7 @@ The document is a single counter or set. To write to a document with named field
 pub(crate) struct AddArgs {
     /// Name of the document
     doc: String,
-    /// The number to add to a counter, or the members to add to a set
+    /// The number to add to a counter, or the elements to add to a set
     #[arg(required = true, value_name = "VALUE", allow_negative_numbers = true)]
     values: Vec<String>,
     /// Type of the document, which is needed to create it: counter (a PnCounter), set (an add-wins set of

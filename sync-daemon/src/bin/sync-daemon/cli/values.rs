@@ -47,7 +47,7 @@ To delete a whole document, use `delete`.")]
 pub(crate) struct RmArgs {
     /// Name of the document
     doc: String,
-    /// Values to remove: key or map/key. If the document is a set, its members
+    /// Values to remove: key or map/key. If the document is a set, its elements
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<String>,
     #[command(flatten)]

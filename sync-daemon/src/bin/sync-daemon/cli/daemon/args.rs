@@ -180,7 +180,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "N", env = "SYNC_CLUSTER_SIZE", help_heading = REPLICATION)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_CLUSTER_SIZE)))]
     pub(super) cluster_size: Option<u16>,
-    /// Which daemon of a mesh decides leases, conditional writes and linearizable reads: `self` on that daemon,
+    /// Which linked daemon decides leases, conditional writes and linearizable reads: `self` on that daemon,
     /// and its URL on the others and on edges [default: this daemon if it is alone or has --store, else none]
     #[arg(long, value_name = "URL", env = "SYNC_DECIDER", help_heading = REPLICATION)]
     pub(super) decider: Option<String>,
