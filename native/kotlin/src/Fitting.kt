@@ -24,11 +24,10 @@ internal fun <T> DeserializationStrategy<T>.decodeFitting(place: Place, hidden: 
         val hiddenBefore = hidden.size
         try {
             fitting.addAll(entry.zip(types) { part, type -> ValueDecoder(part, hidden).decodeSerializableValue(type) })
-        } catch (error: RuntimeException) {
+        } catch (misfit: Misfit) {
             // The entry is listed as a whole, without what was left out inside it.
             hidden.subList(hiddenBefore, hidden.size).clear()
-            val reason = if (error is Misfit) error.message else "${error.message} at ${entry.last().path}"
-            hidden += Hidden(entry.last().value, reason.orEmpty())
+            hidden += Hidden(entry.last().value, misfit.message.orEmpty())
         }
     }
     return deserialize(Supplier(fitting.size) { index, _ -> fitting[index] })

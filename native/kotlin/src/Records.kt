@@ -96,9 +96,9 @@ public data class Overlap(
     val theirs: JsonElement?,
 )
 
-/** An element of a list, set or map that does not fit its type, such as a record of a later release. */
+/** An element or a field that does not fit its type, such as a record of a later release. */
 public data class Hidden(
-    /** The element. */
+    /** The stored value. */
     val value: JsonElement,
     /** Why it does not fit, and where. */
     val reason: String,

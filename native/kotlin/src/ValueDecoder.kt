@@ -9,48 +9,12 @@ import kotlinx.serialization.descriptors.StructureKind
 import kotlinx.serialization.encoding.AbstractDecoder
 import kotlinx.serialization.encoding.CompositeDecoder
 import kotlinx.serialization.json.Json
-import kotlinx.serialization.json.JsonArray
 import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonNull
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.JsonPrimitive
 import java.time.Instant
 import kotlin.time.toKotlinInstant
-
-/** Reads the JSON that the library writes. The elements that are left out are added to [hidden]. */
-internal fun <T> DeserializationStrategy<T>.decode(text: String, hidden: MutableList<Hidden> = mutableListOf()): T = try {
-    ValueDecoder(Place(Json.parseToJsonElement(text)), hidden).decodeSerializableValue(this)
-} catch (error: RuntimeException) {
-    throw SyncException.Invalid("the document does not fit the app's type: ${error.message}", error)
-}
-
-/** A value, and the way to it for the message of an error. */
-internal class Place(val value: JsonElement, val parent: Place? = null, val key: String = "", val isKey: Boolean = false) {
-    val path: String get() = if (parent == null) "" else "${parent.path}/${key.replace("~", "~0").replace("/", "~1")}"
-
-    fun expected(what: String): Nothing {
-        val where = if (parent == null) "" else " at $path"
-        throw Misfit("expected $what, but found ${value.toString().take(60)}$where")
-    }
-
-    fun entries(): Map<String, JsonElement> {
-        val entries = value as? JsonObject ?: expected("an object")
-        val tag = tagOf(entries) ?: return entries
-        // With one dollar sign, this is a scalar. With more, it is a map that only looks like one.
-        if (!tag.startsWith("$$")) expected("an object")
-        return entries.mapKeys { tag.drop(1) }
-    }
-
-    /** The elements of a list, or the keys and values of a map in turn. */
-    fun elements(isMap: Boolean): List<Place> = when {
-        isMap -> entries().flatMap { (key, entry) -> listOf(Place(JsonPrimitive(key), this, key, true), Place(entry, this, key)) }
-        value is JsonArray -> value.mapIndexed { index, element -> Place(element, this, index.toString()) }
-        else -> expected("a list")
-    }
-}
-
-/** A board can have hundreds of these in each reading, so they have no stack trace. */
-internal class Misfit(message: String) : RuntimeException(message, null, false, false)
 
 /** Reads the value at a place. For a structure, it moves through [children], each of which has its index in the descriptor. */
 internal class ValueDecoder(
@@ -100,8 +64,15 @@ internal class ValueDecoder(
         place.expected("a time in the years 1 to 9999")
     }
 
+    override fun <T> decodeSerializableValue(deserializer: DeserializationStrategy<T>): T = try {
+        decodeByType(deserializer)
+    } catch (error: RuntimeException) {
+        // An `init` block or a serializer throws its own exception, which does not say what has to be left out.
+        throw error as? Misfit ?: Misfit(place, error.message ?: error.toString(), error)
+    }
+
     @Suppress("UNCHECKED_CAST")
-    override fun <T> decodeSerializableValue(deserializer: DeserializationStrategy<T>): T = when (deserializer as Any) {
+    private fun <T> decodeByType(deserializer: DeserializationStrategy<T>): T = when (deserializer as Any) {
         ByteArraySerializer() -> (tagged("\$bytes") ?: place.expected("bytes")).hexToByteArray() as T
         kotlin.time.Instant.serializer() -> decodeTime().toKotlinInstant() as T
         JsonElement.serializer() -> place.value as T

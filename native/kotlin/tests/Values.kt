@@ -1,6 +1,7 @@
 // How Kotlin's types are written and read.
 package tests
 
+import kotlinx.serialization.ExperimentalSerializationApi
 import kotlinx.serialization.KSerializer
 import kotlinx.serialization.Serializable
 import kotlinx.serialization.builtins.ListSerializer
@@ -8,8 +9,10 @@ import kotlinx.serialization.builtins.serializer
 import kotlinx.serialization.encoding.Decoder
 import kotlinx.serialization.json.Json
 import kotlinx.serialization.json.JsonElement
+import kotlinx.serialization.json.JsonNames
 import kotlinx.serialization.json.jsonObject
 import syncdaemon.Client
+import syncdaemon.Hidden
 import syncdaemon.Part
 import syncdaemon.Shape
 import syncdaemon.SyncException
@@ -33,16 +36,32 @@ private data class Checked(val size: Int, val parts: List<Int> = emptyList()) {
     }
 }
 
+@OptIn(ExperimentalSerializationApi::class)
+@Serializable
+private data class Renamed(@JsonNames("old") val name: String = "")
+
 @Serializable
 private data class Optional(val plain: String?, val preset: String? = "preset", val cleared: String? = "preset")
 
 @Serializable
+private data class Window(val size: Pair<Int, Int> = 640 to 480, val color: Color = Color.RED, val zoom: Int = 1)
+
+@Serializable
+private data class Settings(
+    val header: Block?,
+    val window: Window = Window(),
+    val limit: Checked = Checked(1),
+    val title: String = "untitled",
+    val recent: List<Window> = emptyList(),
+)
+
+@Serializable
 private class Cycle(val next: MutableList<Cycle> = mutableListOf())
 
-private fun json(text: String) = Json.parseToJsonElement(text)
+fun json(text: String) = Json.parseToJsonElement(text)
 
 /** A new document that has this JSON at `/value`. */
-private suspend fun Client.holding(text: String, shape: Shape = Shape()): Part<JsonElement> {
+suspend fun Client.holding(text: String, shape: Shape = Shape()): Part<JsonElement> {
     val name = UUID.randomUUID().toString()
     return create(name, json("""{"value": $text}"""), json("{}"), shape).at("/value")
 }
@@ -52,7 +71,7 @@ private suspend inline fun <reified T> Client.read(text: String) = holding(text)
 private suspend inline fun <reified T> Client.written(value: T) =
     open(UUID.randomUUID().toString(), mapOf("value" to value)).at<JsonElement>("/value").get()
 
-private inline fun assertInvalid(message: String, call: () -> Unit) =
+inline fun assertInvalid(message: String, call: () -> Unit) =
     assertContains(assertFailsWith<SyncException.Invalid>(block = call).message.orEmpty(), message)
 
 val valueTests = listOf(
@@ -70,6 +89,7 @@ val valueTests = listOf(
         assertEquals(json("""{"$${'$'}float": "NaN"}"""), written(mapOf("\$float" to "NaN")))
         assertEquals(json("\"1970-01-01T00:00:01.000Z\""), written(Instant.fromEpochSeconds(1, 999)))
         assertEquals(json("\"2030-01-31\""), written(LocalDate.of(2030, 1, 31)))
+        assertEquals(json("0.1"), written(0.1f))
         assertEquals(json("4294967295"), written(UInt.MAX_VALUE))
         assertEquals(json("""["a", "b", "c"]"""), written(setOf("c", "a", "b")))
         assertEquals(json("""{"kind": "note", "body": "a"}"""), written<Block>(Block.Note("a")))
@@ -85,6 +105,9 @@ val valueTests = listOf(
             assertEquals(Instant.fromEpochSeconds(86_400), read<Instant>(time), time)
         }
     },
+    Test("the alternative names of a property are not read") {
+        assertEquals(Renamed(""), read<Renamed>("""{"old": "a"}"""))
+    },
     Test("a value of another type is not read") {
         for (number in listOf("2.5", "\"2\"", "true", "null", "9.223372036854775808e18")) {
             assertInvalid("expected an integer") { read<Long>(number) }
@@ -98,7 +121,7 @@ val valueTests = listOf(
         assertInvalid("expected a boolean") { read<Boolean>("\"true\"") }
         assertInvalid("expected bytes") { read<ByteArray>("""{"$${'$'}bytes": "00"}""") }
         assertInvalid("expected an object") { read<Map<String, String>>("""{"${'$'}bytes": "00"}""") }
-        assertInvalid("found null at /point/second") { read<Everything>("""{"point": {"first": 1}}""") }
+        assertInvalid("found null at /second") { read<Pair<Int, Int>>("""{"first": 1}""") }
     },
     Test("a value that no document can hold writes nothing") {
         val document = open("a", Everything(), SHAPE)
@@ -133,6 +156,31 @@ val valueTests = listOf(
         val reasons = listOf("the size must be positive at /0", "expected an integer, but found \"y\" at /1/parts/0")
         assertEquals(reasons, part.hidden().map { it.reason })
     },
+    Test("an unfit field outside a collection reads as its default or null, and is kept") {
+        val stored = """{"header": {"kind": "video"}, "window": {"color": "GREEN", "zoom": 2}, "limit": {"size": 0}, "title": null}"""
+        val wide = holding(stored)
+        val settings = wide.at<Settings>("")
+        assertEquals(Settings(null, Window(zoom = 2)), settings.get())
+        assertEquals<Any>(json("""[{"kind": "video"}, "GREEN", {"size": 0}, null]"""), settings.hidden().map { it.value })
+        assertEquals("the size must be positive at /limit", settings.hidden()[2].reason)
+
+        settings.update { it.copy(window = it.window.copy(zoom = 3)) }
+        assertEquals(json(stored.replace("2", "3")), wide.get())
+        settings.update { it.copy(window = it.window.copy(color = Color.BLUE)) }
+        assertEquals(Window(color = Color.BLUE, zoom = 3), settings.get().window)
+    },
+    Test("an unfit field without a default makes its record unfit") {
+        val window = holding("""{"size": {"first": 1, "second": "x"}, "zoom": 2}""").at<Window>("")
+        assertEquals(Window(zoom = 2), window.get())
+        val reason = "expected an integer, but found \"x\" at /size/second"
+        assertEquals(listOf(Hidden(json("""{"first": 1, "second": "x"}"""), reason)), window.hidden())
+        assertInvalid("found \"x\" at /second") { window.at<Pair<Int, Int>>("/size").get() }
+    },
+    Test("an unfit field inside an element hides all of that, once") {
+        val settings = holding("""{"recent": [{"zoom": "x"}, {"zoom": 2}], "title": 7}""").at<Settings>("")
+        assertEquals(Settings(null, recent = listOf(Window(zoom = 2))), settings.get())
+        assertEquals<Any>(json("""[7, {"zoom": "x"}]"""), settings.hidden().map { it.value })
+    },
     Test("each of 1,000 elements is decoded once, although 500 do not fit") {
         var decoded = 0
         val counting = object : KSerializer<Int> by Int.serializer() {
@@ -150,11 +198,5 @@ val valueTests = listOf(
         val stored = holding("{}")
         stored.at<Everything>("").update { it.copy(count = 1) }
         assertEquals(setOf("count"), stored.get().jsonObject.keys)
-    },
-    Test("a record is found by a string, an integer or a UUID") {
-        val id = UUID.randomUUID()
-        val records = holding("""[{"id": "7", "size": 1}, {"id": 7, "size": 2}, {"id": "$id", "size": 3}]""")
-        assertEquals(listOf(1, 2, 3), listOf("7", 7, id).map { records.record<Checked>(it).get().size })
-        assertInvalid("id of a record") { records.record<Checked>(Color.RED) }
     },
 )
