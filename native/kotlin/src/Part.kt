@@ -3,13 +3,11 @@ package syncdaemon
 import kotlinx.coroutines.flow.Flow
 import kotlinx.serialization.KSerializer
 import kotlinx.serialization.builtins.ListSerializer
-import kotlinx.serialization.json.JsonPrimitive
+import kotlinx.serialization.serializerOrNull
 import syncdaemon.ffi.RawDraft
 import syncdaemon.ffi.RawPart
 import syncdaemon.ffi.RawUnit
-import java.util.UUID
 import java.util.concurrent.atomic.AtomicBoolean
-import kotlin.uuid.Uuid
 
 /**
  * A document or a part of it, as a value of the type [T].
@@ -26,17 +24,31 @@ public open class Part<T> internal constructor(private val part: RawPart, privat
     /** The part at a JSON pointer, with an explicit serializer. */
     public fun <P> at(serializer: KSerializer<P>, path: String): Part<P> = Part(translated { part.at(path) }, serializer)
 
-    /** The record whose [id] is this string, integer or UUID, at any depth inside this part. It follows the record when that moves. */
+    /** The part at a JSON pointer inside this one, which reads as [default] while its key is absent. */
+    public inline fun <reified P> at(path: String, default: P): Part<P> = at(serializerOf<P>(), path, default)
+
+    /** The part with a default, with an explicit serializer. */
+    public fun <P> at(serializer: KSerializer<P>, path: String, default: P): Part<P> {
+        val encoded = serializer.encode(default)
+        val inner = translated { part.at(path).use { it.orDefault(encoded) } }
+        return Part(inner, serializer)
+    }
+
+    /**
+     * The record with this [id], at any depth inside this part. It follows the record when that moves.
+     *
+     * The id is written by the serializer of its class, so it may also be a UUID, an enum or a value class.
+     */
     public inline fun <reified P> record(id: Any, key: String = "id"): Part<P> = record(serializerOf<P>(), id, key)
 
     /** The record with this id, with an explicit serializer. */
-    public fun <P> record(serializer: KSerializer<P>, id: Any, key: String = "id"): Part<P> {
-        val encoded = when (id) {
-            is String, is UUID, is Uuid -> JsonPrimitive(id.toString())
-            is Number -> JsonPrimitive(id)
-            else -> throw SyncException.Invalid("the id of a record must be a string, an integer or a UUID, but is $id")
-        }
-        return Part(translated { part.record(key, encoded.toString()) }, serializer)
+    public fun <P> record(serializer: KSerializer<P>, id: Any, key: String = "id"): Part<P> =
+        record(serializer, id, serializerOfId(id), key)
+
+    /** The record with an id whose class does not tell how it is written, such as a generic or a sealed one. */
+    public fun <P, I> record(serializer: KSerializer<P>, id: I, idSerializer: KSerializer<I>, key: String = "id"): Part<P> {
+        val encoded = idSerializer.encode(id)
+        return Part(translated { part.record(key, encoded) }, serializer)
     }
 
     /** A copy of the present value. */
@@ -48,7 +60,7 @@ public open class Part<T> internal constructor(private val part: RawPart, privat
      */
     public fun values(): Flow<T> = follow(part::watch, ::decode)
 
-    /** The elements that [get] leaves out, because they do not fit their type. Updates keep them. */
+    /** The elements and fields that [get] leaves out, because they do not fit their type. Updates keep them. */
     public fun hidden(): List<Hidden> = buildList { serializer.decode(translated { part.read() }, hidden = this) }
 
     /**
@@ -76,6 +88,12 @@ public open class Part<T> internal constructor(private val part: RawPart, privat
     /** Opens the text at a JSON pointer for a text box. The shape must declare it as a text. */
     public fun field(path: String = ""): Field = Field(translated { part.at(path).use { it.openField(RawUnit.UTF16) } })
 
+    /** Only an extension can be limited to the parts that are lists, so [append] calls this. */
+    internal fun appendAll(elements: T, undoable: Boolean) {
+        val encoded = serializer.encode(elements)
+        translated { part.append(encoded, undoable) }
+    }
+
     /** Gives [finish] a draft, its value, and that value as the app would write it back. */
     private fun <R> withDraft(undoable: Boolean, finish: (RawDraft, T, String) -> R): R {
         val draft = translated { part.begin(undoable) }
@@ -93,8 +111,19 @@ public open class Part<T> internal constructor(private val part: RawPart, privat
         val value = serializer.decode(text, hidden)
         // A mistake in a data class would otherwise look like an empty list.
         if (hidden.isNotEmpty() && !hasWarned.getAndSet(true)) {
-            log.warning("elements that do not fit the app's type are hidden; the first of ${hidden.size}: ${hidden[0].reason}")
+            log.warning("values that do not fit the app's type are hidden; the first of ${hidden.size}: ${hidden[0].reason}")
         }
         return value
     }
+}
+
+/** Adds an element at the end of a list. Unlike an update, it does not read the list. */
+public fun <E> Part<List<E>>.append(element: E, undoable: Boolean = true): Unit = appendAll(listOf(element), undoable)
+
+/** The id's type is not reified, because a caller who names the record's type would have to name that too. */
+private fun serializerOfId(id: Any): KSerializer<Any> {
+    // An entry of an enum that has a body is of a class of its own.
+    val type = if (id is Enum<*>) id.declaringJavaClass else id.javaClass
+    return javaTypes.serializerOrNull(type)
+        ?: throw SyncException.Invalid("the id of a record must be serializable, but is a ${type.name}")
 }

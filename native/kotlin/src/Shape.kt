@@ -20,7 +20,7 @@ public class Shape private constructor(internal val rules: List<RawRule>) {
     /** Makes booleans flags, where switching on wins over a concurrent switching off. */
     public fun flag(pattern: String): Shape = with("flag", pattern)
 
-    /** Makes collections sets, which have no order and each member once. */
+    /** Makes collections sets, which have no order and each element once. */
     public fun set(pattern: String): Shape = with("set", pattern)
 
     /** Names the field that identifies the records of a list, if it is not `id`. */

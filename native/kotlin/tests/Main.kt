@@ -19,7 +19,7 @@ val log: Logger = Logger.getLogger("syncdaemon").apply {
 
 /** It has no dispatcher, so a test hangs if the layer lets it go on in a thread of the library. */
 suspend fun main() {
-    val tests = valueTests + lifetimeTests
+    val tests = valueTests + partTests + lifetimeTests
     val failures = tests.count { !passes(it) }
     println("${tests.size - failures} passed, $failures failed")
     exitProcess(if (failures == 0) 0 else 1)

@@ -23,6 +23,7 @@ import syncdaemon.Part
 import syncdaemon.Shape
 import syncdaemon.Status
 import syncdaemon.SyncException
+import syncdaemon.append
 import java.io.File
 
 private class OwnException : Exception()
@@ -78,6 +79,8 @@ class App(private val scope: CoroutineScope) {
             "writeSample" -> board.update { it.copy(sample = SAMPLE) }
             "tag" -> board.update { it.copy(tags = it.tags + text(0)) }
             "add" -> board.update { it.copy(todo = it.todo + Card(text(0), notes = text(1))) }
+            "append" -> board.at<List<Card>>("/todo").append(Card(text(0)))
+            "addToStock" -> addToStock(text(0), number(1))
             "addMany" -> board.update { it.copy(todo = it.todo + List(number(0)) { index -> Card("c$index") }) }
             "finish" -> board.update { it.copy(todo = it.todo - it.card(text(0)), done = it.done + it.card(text(0))) }
             "remove" -> board.update { it.copy(todo = it.todo - it.card(text(0))) }
@@ -156,6 +159,12 @@ class App(private val scope: CoroutineScope) {
     }
 
     private fun setTitle(title: String) = board.update { it.copy(title = title) }
+
+    private fun addToStock(id: String, amount: Int): Int {
+        val stock = board.record<Card>(id).at("/stock", default = 10)
+        stock.update { it + amount }
+        return stock.get()
+    }
 
     private fun voteSlowly(id: String, milliseconds: Int): Int {
         var runs = 0

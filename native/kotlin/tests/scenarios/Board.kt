@@ -56,6 +56,7 @@ data class Board(
 data class User(val name: String, val cursor: String? = null)
 
 val SHAPE = Shape().text("/todo/*/notes").text("/done/*/notes").counter("/todo/*/votes").counter("/done/*/votes").set("/tags")
+    .counter("/todo/*/stock")
 
 val SAMPLE = Sample(
     nothing = null,
