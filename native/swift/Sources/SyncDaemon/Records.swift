@@ -44,6 +44,22 @@ public struct Attachment: Codable, Hashable, Sendable {
     /// The npm package names the copy that it has uploaded.
     private let copy: String?
 
+    private enum CodingKeys: CodingKey {
+        case hash, size, type, copy
+    }
+
+    /// Reads a whole reference. With empty values for absent keys, any dictionary would pass for one.
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        for key in [CodingKeys.hash, .size, .type] where !container.contains(key) {
+            throw DecodingError.dataCorruptedError(forKey: key, in: container, debugDescription: "an attachment lacks a key")
+        }
+        hash = try container.decode(String.self, forKey: .hash)
+        size = try container.decode(Int.self, forKey: .size)
+        type = try container.decode(String.self, forKey: .type)
+        copy = try container.decodeIfPresent(String.self, forKey: .copy)
+    }
+
     /// Writes the reference as the npm package does.
     public func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
@@ -91,9 +107,9 @@ public struct Overlap: Codable, Hashable, Sendable {
     public let theirs: AnyValue?
 }
 
-/// An element of an array, a set or a dictionary that does not fit its type, such as a record of a later release.
+/// An element or a field that does not fit its type, such as a record of a later release.
 public struct Hidden: Codable, Hashable, Sendable {
-    /// The element.
+    /// The stored value.
     public let value: AnyValue
     /// Why it does not fit.
     public let reason: String

@@ -36,7 +36,7 @@ public enum AnyValue: Hashable, Sendable {
     }
 }
 
-// This package's own coders take the value as it is, so these members serve others, such as `JSONEncoder`.
+/// This package's own coders take the value as it is, so this conformance serves others, such as `JSONEncoder`.
 extension AnyValue: Codable {
     /// Reads the first case that fits.
     public init(from decoder: any Decoder) throws {

@@ -18,14 +18,19 @@ struct PathKey: CodingKey {
 
 /// Swift's own description of a coding error is a dump of its fields.
 func explanation(of error: any Error) -> String {
+    if case EncodingError.invalidValue(_, let context) = error { return located(context.debugDescription, context.codingPath) }
+    guard let context = context(of: error) else { return String(describing: error) }
+    return located(context.debugDescription, context.codingPath)
+}
+
+/// The reason and the place of a `DecodingError`.
+func context(of error: any Error) -> DecodingError.Context? {
     switch error {
-    case EncodingError.invalidValue(_, let context):
-        located(context.debugDescription, context.codingPath)
     case DecodingError.dataCorrupted(let context), DecodingError.keyNotFound(_, let context),
         DecodingError.typeMismatch(_, let context), DecodingError.valueNotFound(_, let context):
-        located(context.debugDescription, context.codingPath)
+        context
     default:
-        String(describing: error)
+        nil
     }
 }
 

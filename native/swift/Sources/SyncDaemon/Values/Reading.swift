@@ -1,25 +1,19 @@
-/// A type that can be read from records which lack some of its keys, such as those of an earlier release.
-///
-/// Synthesized `Decodable` ignores the default of a property. With this protocol, an absent key has the value that it has in
-/// `defaults`. Only `id` is never filled in, because records would then share one.
-public protocol HasDefaults: Codable {
-    /// The value from which absent keys are taken.
-    static var defaults: Self { get }
-}
-
 /// What the decoders of one value share.
 final class Reading {
     private var hidden: [Hidden] = []
     private var knownDefaults: [ObjectIdentifier: [String: AnyValue]] = [:]
 
-    /// Also returns the elements that were left out.
+    /// Also returns the fields and elements that were left out.
     static func read<Content: Decodable>(_ type: Content.Type, from value: AnyValue) throws -> (value: Content, hidden: [Hidden]) {
-        let reading = Reading()
-        do {
-            let content = try ValueDecoder(value: value, codingPath: [], reading: reading).decode(type)
-            return (content, reading.hidden)
-        } catch {
-            throw SyncError(.invalid, "the document does not fit the app's type: \(explanation(of: error))")
+        var fields = UnfitFields(of: value)
+        while true {
+            let reading = Reading()
+            do {
+                let content = try ValueDecoder(value: fields.rest, codingPath: [], reading: reading).decode(type)
+                return (content, fields.hidden + reading.hidden)
+            } catch {
+                try fields.leaveOut(causeOf: error)
+            }
         }
     }
 
@@ -48,10 +42,14 @@ final class Reading {
 
 /// A collection that leaves out the elements which do not fit.
 protocol LenientCollection {
+    static var emptyValue: AnyValue { get }
+
     init(fitting decoder: ValueDecoder) throws
 }
 
 extension Array: LenientCollection where Element: Decodable {
+    static var emptyValue: AnyValue { .array([]) }
+
     init(fitting decoder: ValueDecoder) throws {
         self = try decoder.elements().enumerated().compactMap { index, element in
             decoder.reading.fitting(element) { try decoder.child(element, at: PathKey(intValue: index)).decode(Element.self) }
@@ -60,12 +58,16 @@ extension Array: LenientCollection where Element: Decodable {
 }
 
 extension Set: LenientCollection where Element: Decodable {
+    static var emptyValue: AnyValue { .array([]) }
+
     init(fitting decoder: ValueDecoder) throws {
         self.init(try [Element](fitting: decoder))
     }
 }
 
 extension Dictionary: LenientCollection where Key: Decodable, Value: Decodable {
+    static var emptyValue: AnyValue { .dictionary([:]) }
+
     init(fitting decoder: ValueDecoder) throws {
         self.init()
         // The order is that of the hidden entries, which should not differ between readings.

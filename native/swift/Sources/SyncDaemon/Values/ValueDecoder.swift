@@ -23,9 +23,20 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
         if let collection = type as? any LenientCollection.Type { return try unwrapped(collection.init(fitting: self)) }
         if let record = type as? any HasDefaults.Type, case .dictionary(let entries) = value {
             let filled = entries.merging(try reading.defaults(of: record)) { stored, _ in stored }
-            return try Content(from: ValueDecoder(value: .dictionary(filled), codingPath: codingPath, reading: reading))
+            return try ValueDecoder(value: .dictionary(filled), codingPath: codingPath, reading: reading).initialize(type)
         }
-        return try Content(from: self)
+        return try initialize(type)
+    }
+
+    /// An app's initializer may throw an error that lacks its place, by which the field to leave out is found.
+    private func initialize<Content: Decodable>(_ type: Content.Type) throws -> Content {
+        do {
+            return try Content(from: self)
+        } catch {
+            if let place = context(of: error)?.codingPath, place.count >= codingPath.count { throw error }
+            let reason = explanation(of: error)
+            throw DecodingError.dataCorrupted(.init(codingPath: codingPath, debugDescription: reason, underlyingError: error))
+        }
     }
 
     func elements() throws -> [AnyValue] {
@@ -49,6 +60,7 @@ struct ValueDecoder: Decoder, SingleValueDecodingContainer {
         ObjectIdentifier(Data.self): { if case .data(let data) = $0 { data } else { nil } },
         ObjectIdentifier(Double.self): { $0.number },
         ObjectIdentifier(Float.self): { $0.number.map { Float($0) } },
+        ObjectIdentifier(Decimal.self): { Decimal.read($0) },
         ObjectIdentifier(Date.self): { $0.text.flatMap(Timestamp.date(text:)) ?? $0.number.flatMap(Timestamp.date(milliseconds:)) },
         ObjectIdentifier(UUID.self): { $0.text.flatMap(UUID.init(uuidString:)) },
         ObjectIdentifier(URL.self): { $0.text.flatMap(URL.init(string:)) },
@@ -101,10 +113,15 @@ private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     func contains(_ key: Key) -> Bool { entries[key.stringValue] != nil }
     func decodeNil(forKey key: Key) -> Bool { entry(key).decodeNil() }
-    func decode<Content: Decodable>(_ type: Content.Type, forKey key: Key) throws -> Content { try entry(key).decode(type) }
     func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer { try entry(key).unkeyedContainer() }
     func superDecoder() -> any Decoder { entry(PathKey.super) }
     func superDecoder(forKey key: Key) -> any Decoder { entry(key) }
+
+    func decode<Content: Decodable>(_ type: Content.Type, forKey key: Key) throws -> Content {
+        // Records must not come to share an empty id.
+        let value = entries[key.stringValue] ?? (key.stringValue == "id" ? .null : .empty(type))
+        return try owner.child(value, at: key).decode(type)
+    }
 
     func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type, forKey key: Key) throws -> KeyedDecodingContainer<Nested> {
         try entry(key).container(keyedBy: type)

@@ -52,7 +52,8 @@ final class ValueEncoder: Encoder, SingleValueEncodingContainer {
         if let string = exactly(String.self) { return .string(string) }
         if let bool = exactly(Bool.self) { return .bool(bool) }
         if let double = exactly(Double.self) { return .double(double) }
-        if let float = exactly(Float.self) { return .double(Double(float)) }
+        if let float = exactly(Float.self) { return .double(Double(digitsOf: float)) }
+        if let decimal = exactly(Decimal.self) { return .string(decimal.description) }
         if let data = exactly(Data.self) { return .data(data) }
         if let date = exactly(Date.self) { return .string(try Timestamp.text(of: date)) }
         if let uuid = exactly(UUID.self) { return .string(uuid.uuidString.lowercased()) }

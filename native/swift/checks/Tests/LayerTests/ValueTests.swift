@@ -47,6 +47,35 @@ final class ValueTests: XCTestCase {
         XCTAssertEqual(try JSON.decode("[1e19,-1,1]"), [1] as [UInt64])
     }
 
+    func testAFloatIsStoredAsItPrints() throws {
+        XCTAssertEqual(try JSON.encode([0.1, 16_777_216, -.infinity] as [Float]), #"[0.1,16777216.0,{"$float":"-Infinity"}]"#)
+        XCTAssertEqual(try JSON.encode(Float.nan), #"{"$float":"NaN"}"#)
+        // The digits of the first are 7.038531e-26, which as a double round to its neighbor.
+        for float in [Float(bitPattern: 0x15ae_43fd), 0.1, .greatestFiniteMagnitude, .leastNonzeroMagnitude] {
+            XCTAssertEqual(try JSON.decode(JSON.encode(float)), float)
+        }
+    }
+
+    func testADecimalIsStoredAsItsDigits() throws {
+        for text in ["0", "0.1", "-19.99", "1200", "12345678901234567890.123456789012345678"] {
+            let decimal = try XCTUnwrap(Decimal(string: text))
+            XCTAssertEqual(try AnyValue(encoding: decimal), .string(text))
+            XCTAssertEqual(try AnyValue.string(text).decode(Decimal.self), decimal)
+        }
+        for decimal in [Decimal.greatestFiniteMagnitude, Decimal(sign: .minus, exponent: -128, significand: 1)] {
+            XCTAssertEqual(try AnyValue(encoding: decimal).decode(Decimal.self), decimal)
+        }
+        XCTAssert(try AnyValue(encoding: Decimal.nan).decode(Decimal.self).isNaN)
+    }
+
+    func testADecimalIsReadOnlyWhenNothingIsLost() throws {
+        let read: [Decimal] = try JSON.decode(#"["1.50","1E+3","25E-3",0.1,9007199254740993]"#)
+        XCTAssertEqual(read.map(\.description), ["1.5", "1000", "0.025", "0.1", "9007199254740993"])
+        for text in ["", "-", "12 euros", "1,5", "0x10", "Infinity", "1e999", "0." + String(repeating: "7", count: 50)] {
+            assertFails(.invalid, naming: "expected Decimal") { try AnyValue.string(text).decode(Decimal.self) }
+        }
+    }
+
     func testAValueThatNoDocumentCanHoldIsInvalid() {
         final class Loop: Encodable {
             var next: Loop?
@@ -101,6 +130,27 @@ final class ValueTests: XCTestCase {
         XCTAssertEqual(try JSON.decode(text), [Card(id: "a"), Card(id: "b", pinned: true, label: nil)])
     }
 
+    func testWithoutDefaultsAnAbsentKeyReadsAsEmpty() throws {
+        struct Plain: Codable, Equatable {
+            var bool = true, int = 1, small: UInt8 = 1, double = 1.0, float: Float = 1, decimal: Decimal = 1
+            var string = "a", data = Data([1]), array = [1], set: Set = [1], dictionary = ["a": 1], optional: Int? = 1
+        }
+        let empty = Plain(
+            bool: false, int: 0, small: 0, double: 0, float: 0, decimal: 0, string: "", data: Data(), array: [], set: [],
+            dictionary: [:], optional: nil)
+        let (read, hidden) = try Reading.read([Plain].self, from: JSON.parse(#"[{},{"int":null}]"#))
+        XCTAssertEqual(read, [empty])
+        XCTAssertEqual(hidden.map(\.reason), ["expected Int, but found null at /1/int"])
+    }
+
+    func testNoIDAndNoAttachmentIsMadeOfEmptyValues() {
+        struct Named: Decodable {
+            var id: String
+        }
+        assertFails(.invalid, naming: "at /id") { try JSON.decode("{}") as Named }
+        assertFails(.invalid, naming: "at /hash") { try JSON.decode(#"{"size":1,"type":"a"}"#) as Attachment }
+    }
+
     func testUnfitElementsAreHiddenOnceWithTheirPlace() throws {
         let value = try JSON.parse(#"{"a":[{"id":"a","votes":[1,"x"]},{"id":"b","pinned":3}],"b":7}"#)
         let (cards, hidden) = try Reading.read([String: [Card]].self, from: value)
@@ -110,7 +160,7 @@ final class ValueTests: XCTestCase {
         XCTAssertEqual(try JSON.decode(#"[1,"x",1]"#), Set([1]))
 
         struct Nested: Decodable {
-            var first: [Int], second: Int
+            var first: [Int], second: Date
         }
         XCTAssertEqual(try Reading.read([Nested].self, from: JSON.parse(#"[{"first":["x"]}]"#)).hidden.count, 1)
     }
