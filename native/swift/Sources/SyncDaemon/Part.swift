@@ -20,6 +20,12 @@ public class Part<Content: Codable & Sendable>: @unchecked Sendable {
         Part<Inner>(part: try call { try part.at(path: path) })
     }
 
+    /// The part at a JSON pointer inside this one, which reads as `default` while its key is absent.
+    public func at<Inner>(_ path: String, as type: Inner.Type = Inner.self, default value: Inner) throws -> Part<Inner> {
+        let value = try JSON.encode(value)
+        return Part<Inner>(part: try call { try part.at(path: path).orDefault(value: value) })
+    }
+
     /// The record with this id, at any depth inside this part. It follows the record when that moves.
     public func record<Record>(_ type: Record.Type, id: some Encodable, key: String = "id") throws -> Part<Record> {
         let id = try JSON.encode(id)
@@ -36,7 +42,7 @@ public class Part<Content: Codable & Sendable>: @unchecked Sendable {
         Changes(watch: { try self.part.watch() }, decode: { try self.decode($0) })
     }
 
-    /// The elements that `get` leaves out, because they do not fit their type. Updates keep them.
+    /// The elements and fields that `get` leaves out, because they do not fit their type. Updates keep them.
     public func hidden() throws -> [Hidden] {
         try Reading.read(Content.self, from: JSON.parse(call(part.read))).hidden
     }
@@ -53,6 +59,12 @@ public class Part<Content: Codable & Sendable>: @unchecked Sendable {
             try call { try draft.commit(before: before, after: after) }
             return result
         }
+    }
+
+    /// Adds an element at the end of a list. Unlike an update, it does not read the list.
+    public func append<Element>(_ element: Element, undoable: Bool = true) throws where Content == [Element] {
+        let elements = try JSON.encode([element])
+        try call { try part.append(elements: elements, undoable: undoable) }
     }
 
     /// Saves a form: writes what differs between `base`, which the form showed at first, and `edited`.
@@ -86,7 +98,7 @@ public class Part<Content: Codable & Sendable>: @unchecked Sendable {
         let (value, hidden) = try Reading.read(Content.self, from: JSON.parse(text))
         // A mistake in a struct would otherwise look like an empty array.
         if let first = hidden.first, isFirstWarning() {
-            warn("elements that do not fit the app's type are hidden; the first of \(hidden.count): \(first.reason)")
+            warn("values that do not fit the app's type are hidden; the first of \(hidden.count): \(first.reason)")
         }
         return value
     }

@@ -19,7 +19,7 @@ public struct ShapeRule: Hashable, Sendable {
     /// Makes booleans flags, where switching on wins over a concurrent switching off.
     public static func flag(_ pattern: String) -> ShapeRule { ShapeRule("flag", pattern) }
 
-    /// Makes collections sets, which have no order and each member once.
+    /// Makes collections sets, which have no order and each element once.
     public static func set(_ pattern: String) -> ShapeRule { ShapeRule("set", pattern) }
 
     /// Names the field that identifies the records of a list, if it is not `id`.

@@ -75,6 +75,8 @@ final class App {
         case "writeSample": try board.update { $0.sample = .expected }
         case "tag": try board.update { try $0.tags.insert(command[1]) }
         case "add": try board.update { try $0.todo.append(Card(id: command[1], notes: command[2])) }
+        case "append": try board.at("/todo", as: [Card].self).append(Card(id: command[1]))
+        case "addToStock": return try addToStock(command[1], amount: command[2])
         case "addMany":
             let count: Int = try command[1]
             try board.update { $0.todo += (0..<count).map { Card(id: "c\($0)") } }
@@ -223,6 +225,13 @@ final class App {
 
     private func setTitle(_ title: String) throws {
         try board.update { $0.title = title }
+    }
+
+    /// No card has this key at first.
+    private func addToStock(_ id: String, amount: Int) throws -> Int {
+        let stock = try card(id).at("/stock", default: 10)
+        try stock.update { $0 += amount }
+        return try stock.get()
     }
 
     /// Votes in an update of the whole board that takes this long, and returns how often its closure has run.

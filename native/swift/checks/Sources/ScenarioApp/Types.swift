@@ -36,6 +36,7 @@ struct Board: HasDefaults {
     static let defaults = Board()
     static let shape: [ShapeRule] = [
         .text("/todo/*/notes"), .text("/done/*/notes"), .counter("/todo/*/votes"), .counter("/done/*/votes"), .set("/tags"),
+        .counter("/todo/*/stock"),
     ]
 
     var title = ""

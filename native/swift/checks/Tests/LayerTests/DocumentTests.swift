@@ -30,6 +30,34 @@ final class DocumentTests: XCTestCase {
         XCTAssertEqual(try board.trash(), [])
     }
 
+    func testAPartReadsAsItsDefaultUntilItIsChanged() async throws {
+        let board = try await openBoard(with: Card())
+        let stock = try board.at("/stock", default: 10)
+        try stock.update { $0 = 10 }
+        XCTAssertEqual(try stock.get(), 10)
+        assertFails(.notFound) { try board.at("/stock", as: Int.self).get() }
+        try stock.update { $0 -= 1 }
+        XCTAssertEqual(try board.at("/stock", as: Int.self).get(), 9)
+        XCTAssertEqual(try stock.get(), 9)
+        XCTAssertNil(try board.at("/label", as: String?.self, default: nil).get())
+    }
+
+    func testAnElementIsAppendedAfterThoseThatAreHidden() async throws {
+        let document = try await startClient().open("lists", initial: ["list": AnyValue.array([.string("x")]), "count": .int(1)])
+        let list = try document.at("/list", as: [Int].self)
+        try list.append(1, undoable: false)
+        XCTAssertFalse(try document.canUndo)
+        try list.append(2)
+        XCTAssertEqual(try document.get()["list"], .array([.string("x"), .int(1), .int(2)]))
+        try document.undo()
+        XCTAssertEqual(try list.get(), [1])
+
+        let absent = try document.at("/absent", as: [[Int]].self)
+        try absent.append([3])
+        XCTAssertEqual(try absent.get(), [[3]])
+        assertFails(.invalid, naming: "not a list") { try document.at("/count", as: [Int].self).append(1) }
+    }
+
     func testAFailedConversionEndsItsUpdate() async throws {
         let board = try await openBoard(with: Card())
         assertFails(.invalid, naming: "/count") { try board.update { $0.count = .max } }
