@@ -41,7 +41,7 @@ async function visit(browser, url) {
   return page
 }
 
-test('two users share the shopping list through `npx sync-daemon run`', async t => {
+test('two users share the board through `npx sync-daemon run`', async t => {
   const options = ['--listen', '127.0.0.1:0', '--data-dir', 'data', '--origin', 'http://127.0.0.1:*']
   const daemon = await serve(t, 'npx', [...NPX_DAEMON, 'run', ...options])
   const sample = sampleOf('apps/javascript/first-app.md', 'ts')
@@ -52,12 +52,14 @@ test('two users share the shopping list through `npx sync-daemon run`', async t 
   defer(t, () => browser.close())
 
   const ada = await visit(browser, `http://${site}`)
-  await ada.locator('input').fill('milk')
+  await ada.locator('input').fill('Pack')
   await ada.getByRole('button', { name: 'Add' }).click()
   const bob = await visit(browser, `http://${site}`)
-  await bob.getByRole('listitem').getByText('milk').waitFor()
+  await bob.getByRole('button', { name: 'Pack' }).waitFor()
   await ada.getByText('synced · 0 unsynced').waitFor()
 
-  const stored = execFileSync('npx', [...NPX_DAEMON, 'get', 'notes', '--to', daemon], { cwd: APP })
-  assert.deepEqual(JSON.parse(stored), { groceries: ['milk'] })
+  const stored = execFileSync('npx', [...NPX_DAEMON, 'get', 'board', '--to', daemon], { cwd: APP })
+  const board = JSON.parse(stored)
+  assert.match(board.todo[0].id, /^[\da-f-]{36}$/)
+  assert.deepEqual(board, { todo: [{ id: board.todo[0].id, title: 'Pack' }] })
 })

@@ -82,7 +82,7 @@ for (const mode of ['development', 'production']) {
       'index.html': html('/src/main.ts'),
       'src/main.ts': FIRST_EXAMPLE.replaceAll('ws://127.0.0.1:7420', daemon.url),
       'slim.html': html('/slim.js'),
-      'slim.js': `${sampleOf('apps/javascript/loading.md', 'js').replace('ws://127.0.0.1:7420', daemon.url)}\ndocument.body.append(doc.get('groceries'))`,
+      'slim.js': `${sampleOf('apps/javascript/loading.md', 'js').replace('ws://127.0.0.1:7420', daemon.url)}\ndocument.body.append(doc.get('todo')[0].title)`,
       'vite-worker.html': html('/vite-page.js'),
       'vite-page.js': askingWorker('vite-worker.js'),
       'vite-worker.js': importing(manifest.name, 'use.answer(crdt)'),
@@ -95,9 +95,9 @@ for (const mode of ['development', 'production']) {
     await page.goto(base)
     await page.locator('input').fill('milk')
     await page.getByRole('button', { name: 'Add' }).click()
-    await page.getByRole('listitem').getByText('milk').waitFor()
+    await page.getByRole('button', { name: 'milk' }).waitFor()
     await page.getByText('synced · 0 unsynced').waitFor()
-    await until('the daemon has the item', async () => (await daemon.read('notes'))?.groceries?.includes('milk'))
+    await until('the daemon has the card', async () => (await daemon.read('board'))?.todo?.[0]?.title === 'milk')
     await checkPage(page, daemon, base, 'vite-worker')
 
     const [response] = await Promise.all([page.waitForResponse(/\.wasm$/), page.goto(`${base}slim.html`)])

@@ -1,4 +1,4 @@
-// Runs the manual's examples. The first one of docs/apps/javascript/first-app.md needs a Vite project, and has a test of its own.
+// Runs the manual's examples. loading.test.mjs also runs that of docs/apps/javascript/first-app.md in a Vite project.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -38,7 +38,7 @@ async function serve(t, example) {
 }
 
 test('two users share the board of the first app, and each undoes only their own clicks', async t => {
-  const [, board, ...others] = examplesOf('first-app.md')
+  const [board, ...others] = examplesOf('first-app.md')
   assert.deepEqual(others, [])
   const daemon = await Daemon.start(t, '--origin', 'http://127.0.0.1:*')
   const { server, browser } = await serve(t, board.replace('ws://127.0.0.1:7420', daemon.url))
@@ -64,6 +64,25 @@ test('two users share the board of the first app, and each undoes only their own
   await expectColumns('todo: ', 'done: Pack')
   await click(ada, 'Undo')
   await expectColumns('todo: Pack', 'done: ')
+  for (const page of [ada, bob]) await page.getByText('synced · 0 unsynced').waitFor()
+})
+
+test('without a daemon, two tabs share the board of the first app, and a reload keeps it', async t => {
+  const [board] = examplesOf('first-app.md')
+  // The page's own server refuses the connection, like an address where no daemon runs.
+  const { server, browser } = await serve(t, board.replace('ws://127.0.0.1:7420', '/no-daemon'))
+  const profile = await newProfile(t, browser)
+  const [first, second] = [await profile.newPage(), await profile.newPage()]
+  for (const tab of [first, second]) await tab.goto(server.origin)
+  const expectCard = tab => eventually(() => tab.locator('p').allTextContents(), ['todo: Pack', 'done: '])
+
+  await first.locator('input').fill('Pack')
+  await first.getByRole('button', { name: 'Add' }).click()
+  await expectCard(second)
+  await second.close()
+  await first.reload()
+  await expectCard(first)
+  await first.getByText('· 1 unsynced').waitFor()
 })
 
 test('the examples for Node run', async t => {
