@@ -25,6 +25,7 @@ pages! {
     apps_rust_first_app: "docs/apps/rust/first-app.md",
     apps_rust_messages: "docs/apps/rust/messages.md",
     apps_rust_replication: "docs/apps/rust/replication.md",
+    apps_rust_sync: "docs/apps/rust/sync.md",
     apps_rust_typed: "docs/apps/rust/typed.md",
     apps_rust_types: "docs/apps/rust/types.md",
     apps_rust_values: "docs/apps/rust/values.md",
