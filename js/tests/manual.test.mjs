@@ -16,7 +16,9 @@ function examplesOf(name) {
   return Array.from(page.matchAll(/^```[jt]s\r?\n(.*?)^```/gms), ([, code]) => code)
 }
 
-const examples = examplesOf('documents.md')
+// The first block of documents.md has the lines that all its other examples start with.
+const [start, ...continuations] = examplesOf('documents.md')
+const examples = [...continuations.map(code => start + code), ...examplesOf('counters.md')]
 const needsBrowser = code => code.includes('indexedDB')
 const importing = (location, code) => code.replace("'@sync-daemon/crdt'", JSON.stringify(location))
 
