@@ -1,4 +1,4 @@
-// A backend writes over HTTP while real clients are connected, and the examples of api.md, errors.md and writers.md in docs/backend work as typed.
+// A backend writes over HTTP while real clients are connected, and the examples of the pages in docs/backend work as typed.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -27,7 +27,7 @@ function append(doc, text) {
 
 test('the examples of the guide print what it shows', async t => {
   const daemon = await Daemon.start(t)
-  const page = ['api', 'errors', 'writers'].map(name => readFileSync(new URL(`../../../docs/backend/${name}.md`, import.meta.url), 'utf8')).join('')
+  const page = ['api', 'requests', 'json', 'errors', 'writers'].map(name => readFileSync(new URL(`../../../docs/backend/${name}.md`, import.meta.url), 'utf8')).join('')
   const blocks = [...page.replaceAll('127.0.0.1:7420', `127.0.0.1:${daemon.port}`).matchAll(/^```(sh|js)\n(.*?)^```/gms)]
   assert.ok(blocks.length >= 10)
   for (const [, language, code] of blocks) {
