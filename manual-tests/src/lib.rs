@@ -34,9 +34,7 @@ pages! {
     backend_changes: "docs/backend/changes.md",
     backend_leases: "docs/backend/leases.md",
     concepts: "docs/concepts.md",
-    daemons_peers: "docs/daemons/peers.md",
     fuzzing_rust: "docs/fuzzing/rust.md",
-    production_security: "docs/production/security.md",
 }
 
 #[test]
