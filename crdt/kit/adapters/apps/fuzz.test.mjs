@@ -1,4 +1,4 @@
-// Runs the kit on the apps of docs/fuzzing/apps.md and boards.mjs. It needs CRDT_FUZZ_BIN.
+// Runs the kit on the apps of docs/fuzzing and boards.mjs. It needs CRDT_FUZZ_BIN.
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -30,10 +30,10 @@ function installPackages() {
   writeFileSync(join(project, 'crdt-fuzz.mjs'), execFileSync(PROGRAM, ['adapter', 'javascript']))
 }
 
-/** Writes each example of the page to the file that its first line names, and returns their code. */
+/** Writes each board of the manual to the file that its first line names, and returns their code. */
 function writeExamples() {
-  const page = readFileSync(join(ROOT, 'docs/fuzzing/apps.md'), 'utf8')
-  const blocks = [...page.matchAll(/^```js\n\/\/ (\S+)\n(.*?)^```/gms)]
+  const pages = ['apps', 'classes'].map((name) => readFileSync(join(ROOT, `docs/fuzzing/${name}.md`), 'utf8'))
+  const blocks = [...pages.join('').matchAll(/^```js\n\/\/ (\S+)\n(.*?)^```/gms)]
   for (const [, file, code] of blocks) writeFileSync(join(project, file), code)
   return blocks.map(([, , code]) => code)
 }
