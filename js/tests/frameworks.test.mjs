@@ -2,7 +2,7 @@
 import './editors/environment.mjs'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Doc, openWorkspace } from '@sync-daemon/crdt'
+import { Doc, openWorkspace, schema as s } from '@sync-daemon/crdt'
 import { build } from 'esbuild'
 import { compile } from 'svelte/compiler'
 import { compileScript, parse } from 'vue/compiler-sfc'
@@ -12,6 +12,8 @@ import { sampleOf } from './support/manual.mjs'
 
 // A workspace listens to the page, and jsdom refuses the signals of Node.
 globalThis.AbortController = window.AbortController
+
+const List = s.declared(s.object({ items: s.list(s.string()) }))
 
 /** Each turns a component into a module that exports `show(target, props)` and `flush()`. */
 const COMPILERS = {
@@ -38,10 +40,12 @@ async function load(framework) {
 for (const framework of Object.keys(COMPILERS)) {
   test(`a component in ${framework} follows a list and a query`, async t => {
     const { show, flush } = await load(framework)
-    const doc = Doc.from({ items: ['tea'] })
+    const doc = new Doc()
+    const items = doc.as(List).at('items')
+    items.push('tea')
     const workspace = await openWorkspace({ directory: newDirectory(t), prefix: `${framework}/`, index: { version: 1, row: note => ({ title: note.get('title') }) } })
     const target = document.body.appendChild(document.createElement('div'))
-    const unmount = show(target, { doc, workspace })
+    const unmount = show(target, { items, workspace })
     defer(t, () => workspace.close())
     defer(t, () => unmount())
     await flush()
@@ -54,7 +58,7 @@ for (const framework of Object.keys(COMPILERS)) {
     assert.equal(button.textContent, 'tea, milk')
 
     const peer = Doc.load(doc.save())
-    peer.list('items').push('rice')
+    peer.as(List).at('items').push('rice')
     doc.apply(peer.deltaSince(doc.version))
     await workspace.update(`${framework}/trip`, note => note.put('title', 'Lisbon'))
     await flush()

@@ -55,7 +55,7 @@ async function run(t, name) {
 const click = (page, name) => page.getByRole('button', { name }).click()
 
 test('the samples have the right types', async () => {
-  assert.equal(samples.length, 5)
+  assert.equal(samples.length, 4)
   for (const [index, sample] of samples.entries()) writeFileSync(join(directory, `sample-${index}.tsx`), sample)
   const compiler = createRequire(import.meta.url).resolve('typescript/bin/tsc')
   const { stdout, code } = await promisify(execFile)(process.execPath, [compiler, '--project', directory]).catch(error => error)
@@ -63,11 +63,15 @@ test('the samples have the right types', async () => {
   assert.equal(code, undefined)
 })
 
-test('the shopping list is shared', async t => {
-  const [ada, bob] = await run(t, 'Groceries')
-  await click(ada, 'Add milk')
-  await bob.getByRole('listitem').getByText('milk').waitFor()
+test('the board is shared, and its button undoes a move', async t => {
+  const [ada, bob] = await run(t, 'Cards')
+  await click(ada, 'Add')
+  await bob.getByRole('button', { name: 'New card' }).waitFor()
   await ada.getByText('synced, 0 unsynced').waitFor()
+  await click(ada, 'Finish')
+  await bob.getByText('Done: New card').waitFor()
+  await click(ada, 'Undo')
+  await bob.getByRole('button', { name: 'New card' }).waitFor()
 })
 
 test('the tracker lists, searches, edits and undoes', async t => {
@@ -86,21 +90,25 @@ test('the tracker lists, searches, edits and undoes', async t => {
 })
 
 test('the form follows the other user until it has changes, and saves only those', async t => {
-  const [ada, bob] = await run(t, 'ContactForm')
-  await ada.getByPlaceholder('Name').fill('Cy')
+  const [ada, bob] = await run(t, 'Cards')
+  await click(ada, 'Add')
+  for (const page of [ada, bob]) await click(page, 'New card')
+  await ada.getByPlaceholder('Title').fill('Pack')
   await click(ada, 'Save')
-  await eventually(() => bob.getByPlaceholder('Name').inputValue(), 'Cy')
-  await ada.getByPlaceholder('Name').fill('Cyrus')
-  await bob.getByPlaceholder('Phone').fill('555')
+  await eventually(() => bob.getByPlaceholder('Title').inputValue(), 'Pack')
+  await ada.getByPlaceholder('Title').fill('Pack bags')
+  await bob.getByPlaceholder('Owner').fill('Bob')
   for (const page of [bob, ada]) await click(page, 'Save')
   const fields = page => page.locator('input').evaluateAll(all => all.map(input => input.value))
-  for (const page of [ada, bob]) await eventually(() => fields(page), ['Cyrus', '555'])
+  for (const page of [ada, bob]) await eventually(() => fields(page), ['Pack bags', 'Bob'])
+  await click(ada, 'Undo')
+  for (const page of [ada, bob]) await eventually(() => fields(page), ['Pack', 'Bob'])
 })
 
 test('an attached file becomes a link for the other user', async t => {
-  const [ada, bob] = await run(t, 'Files')
+  const [ada, bob] = await run(t, 'Ticket')
   await ada.locator('input').setInputFiles({ name: 'seat.txt', mimeType: 'text/plain', buffer: Buffer.from('12A') })
-  const content = await bob.getByRole('link', { name: 'seat.txt' }).evaluate(async ({ href }) => (await fetch(href)).text())
+  const content = await bob.getByRole('link', { name: 'Ticket' }).evaluate(async ({ href }) => (await fetch(href)).text())
   assert.equal(content, '12A')
 })
 
