@@ -132,7 +132,7 @@ need_test_tools() {
     need openssl
     need_fleet_servers
     need nginx nginx-light # in /usr/sbin, which the line above adds to PATH
-    [ "$(node -p 'parseInt(process.versions.node)')" -ge 20 ] || fail "the client tests need Node 20 or newer, not $(node --version)"
+    [ "$(node -p 'parseInt(process.versions.node)')" -ge 26 ] || fail "the client tests need Node 26 or newer, not $(node --version)"
 }
 
 # need_targets TARGET...: installs the standard library for each target.

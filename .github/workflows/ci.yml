@@ -19,7 +19,7 @@ jobs:
     # The scripts install their tools as root on Debian. Fault injection traces processes, mounts a file system and
     # creates a network namespace.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
           package-manager-cache: false
       # .ci/static compiles actionlint with Go.
       - uses: actions/setup-go@v6

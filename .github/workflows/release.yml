@@ -39,7 +39,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
           package-manager-cache: false
       - uses: actions/setup-python@v6
         if: ${{ !matrix.image }}
@@ -76,7 +76,7 @@ jobs:
             echo "::error::the tag is $GITHUB_REF_NAME, but the version is $version"
             exit 1
           fi
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: python dist/release.py --portable --out release
       - uses: actions/upload-artifact@v4
         with:
@@ -92,7 +92,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: bash native/swift/build-xcframework release "$(jq -r .version js/package.json)"
       - uses: actions/upload-artifact@v4
         with:
@@ -116,7 +116,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: rustup target add aarch64-linux-android x86_64-linux-android
       - run: bash native/kotlin/build-android release "$(jq -r .version js/package.json)"
       - uses: actions/upload-artifact@v4
@@ -130,7 +130,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     # This image has no Rust, and the script installs its tools as root on Debian.
-    container: node:20-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

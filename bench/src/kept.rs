@@ -37,7 +37,7 @@ impl Kept {
     }
 
     pub(crate) fn put(&self, name: &str, value: &impl Serialize) -> anyhow::Result<()> {
-        self.write(name, &postcard::to_stdvec(value)?)
+        self.write(name, &postcard::to_vec(value)?)
     }
 
     pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> anyhow::Result<T> {

@@ -535,7 +535,7 @@ impl Reader {
         drop(ready);
         while !came.is_all() {
             let message = ws.next().await.context("the server disconnected")??;
-            message.into_data().chunks_exact(RAW_BYTES).try_for_each(|edit| came.take_raw(edit))?;
+            message.into_data().as_chunks::<RAW_BYTES>().0.iter().try_for_each(|edit| came.take_raw(edit))?;
         }
         Ok(())
     }

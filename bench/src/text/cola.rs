@@ -57,7 +57,7 @@ impl TextPeer for Cola {
     fn edit_message(&mut self, patches: &[Patch]) -> Vec<u8> {
         let mut ops = Vec::new();
         self.write(patches, |op| ops.push(op));
-        postcard::to_stdvec(&ops).expect("plain data")
+        postcard::to_vec(&ops).expect("plain data")
     }
 
     fn apply(&mut self, message: &[u8]) {
@@ -84,7 +84,7 @@ impl TextPeer for Cola {
 
     fn save(&mut self, _format: &str) -> Vec<u8> {
         let whole = (self.replica.encode(), self.rope.to_string());
-        postcard::to_stdvec(&whole).expect("plain data")
+        postcard::to_vec(&whole).expect("plain data")
     }
 
     fn load(_format: &str, bytes: &[u8], agent: usize) -> Self {

@@ -73,7 +73,7 @@ impl<T: CvRDT + Default + Serialize + DeserializeOwned> Replica for State<T> {
     }
 
     fn save(&mut self) -> Vec<u8> {
-        postcard::to_stdvec(&self.state).expect("plain data")
+        postcard::to_vec(&self.state).expect("plain data")
     }
 
     fn load(bytes: &[u8], agent: usize) -> Self {
@@ -128,7 +128,7 @@ impl MapPeer for Map {
     }
 
     fn put_delta(&mut self, key: &str, value: u64) -> Vec<u8> {
-        postcard::to_stdvec(&self.write(key, value)).expect("plain data")
+        postcard::to_vec(&self.write(key, value)).expect("plain data")
     }
 
     fn get(&self, key: &str) -> Option<u64> {

@@ -20,7 +20,7 @@ impl Replica for Set {
 
     fn difference(&mut self, other: &mut Self) -> Vec<u8> {
         let lacks: BTreeSet<&u64> = self.0.difference(&other.0).collect();
-        postcard::to_stdvec(&lacks).expect("plain data")
+        postcard::to_vec(&lacks).expect("plain data")
     }
 
     fn apply(&mut self, bytes: &[u8]) {
@@ -29,7 +29,7 @@ impl Replica for Set {
     }
 
     fn save(&mut self) -> Vec<u8> {
-        postcard::to_stdvec(&self.0).expect("plain data")
+        postcard::to_vec(&self.0).expect("plain data")
     }
 
     fn load(bytes: &[u8], _agent: usize) -> Self {
@@ -66,7 +66,7 @@ impl Replica for Map {
     fn difference(&mut self, other: &mut Self) -> Vec<u8> {
         let lacks: BTreeMap<_, _> =
             self.0.iter().filter(|(key, value)| other.0.get(*key) != Some(*value)).collect();
-        postcard::to_stdvec(&lacks).expect("plain data")
+        postcard::to_vec(&lacks).expect("plain data")
     }
 
     fn apply(&mut self, bytes: &[u8]) {
@@ -75,7 +75,7 @@ impl Replica for Map {
     }
 
     fn save(&mut self) -> Vec<u8> {
-        postcard::to_stdvec(&self.0).expect("plain data")
+        postcard::to_vec(&self.0).expect("plain data")
     }
 
     fn load(bytes: &[u8], _agent: usize) -> Self {
@@ -94,7 +94,7 @@ impl MapPeer for Map {
 
     fn put_delta(&mut self, key: &str, value: u64) -> Vec<u8> {
         self.put(key, value);
-        postcard::to_stdvec(&(key, value)).expect("plain data")
+        postcard::to_vec(&(key, value)).expect("plain data")
     }
 
     fn get(&self, key: &str) -> Option<u64> {

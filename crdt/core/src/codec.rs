@@ -210,7 +210,7 @@ pub trait Decode: Sized {
 #[derive(Debug, Default)]
 pub struct Writer {
     body: Vec<u8>,
-    table: SmallVec<[ReplicaId; 2]>,
+    table: SmallVec<ReplicaId, 2>,
     /// Where in the table those are that come after its sorted beginning.
     index: SortedMap<ReplicaId, usize>,
     /// Where in the table the id is that was named last.

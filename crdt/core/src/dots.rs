@@ -152,8 +152,8 @@ pub fn is_within(store: &impl DotStore, version: &VersionVector) -> bool {
 /// Which dots a join or a mutator made live, and which it ended.
 #[derive(Clone, Default, Debug)]
 pub struct Changes {
-    added: SmallVec<[Dot; 1]>,
-    removed: SmallVec<[Dot; 1]>,
+    added: SmallVec<Dot, 1>,
+    removed: SmallVec<Dot, 1>,
 }
 
 impl Changes {
@@ -451,7 +451,7 @@ impl<V> DotFun<V> {
     pub(crate) fn set_readable(&mut self, value: V, cx: &mut Cx) {
         let (read, unread) = self.values.take();
         read.iter().for_each(|(dot, _)| cx.remove(*dot));
-        self.values = Values::new(List::from_buf([(cx.add(), value)]), unread);
+        self.values = Values::new(List::inline([(cx.add(), value)]), unread);
     }
 
     /// Whether some values could not be decoded.

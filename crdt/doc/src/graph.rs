@@ -45,7 +45,7 @@ pub(crate) use linear_order::{LinearOrder, Turn};
 pub(crate) struct Parents(SortedMap<Dot, ParentList>);
 
 /// The parents of one event. There is usually only one.
-type ParentList = SmallVec<[Dot; 1]>;
+type ParentList = SmallVec<Dot, 1>;
 
 /// The event graph as stored in a file. The parents are decoded when first needed.
 #[derive(Debug)]
@@ -485,7 +485,7 @@ impl EventGraph {
 
     /// Adds the parents of those events that are new.
     fn add_parents(&mut self, parents: &Parents) {
-        let mut new = SmallVec::<[(Dot, ParentList); 1]>::new();
+        let mut new = SmallVec::<(Dot, ParentList), 1>::new();
         for (event, named) in parents.0.iter().filter(|(event, _)| !self.version.contains(**event)) {
             new.push((*event, named.clone()));
         }
@@ -556,10 +556,10 @@ struct TopologicalSort<'a> {
     graph: &'a EventGraph,
     spans: &'a [Span],
     /// The events with parents, by replica and number.
-    named: SmallVec<[(Dot, &'a ParentList); 2]>,
+    named: SmallVec<(Dot, &'a ParentList), 2>,
     /// For each span: its last event that is here or in `out`, the first entry of `named` after it, and how many of
     /// the parents there have been checked.
-    next: SmallVec<[(u64, usize, usize); 2]>,
+    next: SmallVec<(u64, usize, usize), 2>,
     /// Spans that wait for an event.
     waiting: SortedMap<Dot, Vec<usize>>,
     out: Vec<Span>,
@@ -570,7 +570,7 @@ struct TopologicalSort<'a> {
 impl<'a> TopologicalSort<'a> {
     /// The spans are sorted.
     fn new(graph: &'a EventGraph, spans: &'a [Span], parents: &'a Parents) -> Result<Self, GraphError> {
-        let named: SmallVec<_> = parents.0.iter().map(|(event, named)| (*event, named)).collect();
+        let named: SmallVec<_, _> = parents.0.iter().map(|(event, named)| (*event, named)).collect();
         let (mut next, mut at) = (SmallVec::with_capacity(spans.len()), 0);
         for span in spans {
             let seen = graph.version.get(span.replica);
@@ -594,7 +594,7 @@ impl<'a> TopologicalSort<'a> {
     }
 
     fn run(&mut self) -> Result<(), GraphError> {
-        let mut ready: SmallVec<[usize; 2]> = (0..self.spans.len()).rev().collect();
+        let mut ready: SmallVec<usize, 2> = (0..self.spans.len()).rev().collect();
         while let Some(i) = ready.pop() {
             let before = self.next[i].0;
             self.advance(i)?;
@@ -678,7 +678,7 @@ impl Parents {
         for span in spans {
             let up_to_last =
                 || all.next_if(|(event, _)| (event.replica, event.seq) <= (span.replica, span.to));
-            let named: SmallVec<[_; 4]> = std::iter::from_fn(up_to_last)
+            let named: SmallVec<_, 4> = std::iter::from_fn(up_to_last)
                 .filter(|(event, _)| event.replica == span.replica && event.seq > span.after)
                 .collect();
             w.u64(named.len() as u64);

@@ -130,7 +130,7 @@ impl<'a> Merge<'a> {
 
         // Decode and validate. The content of the document does not change here.
         validate_spans(self.state, &delta.spans)?;
-        let several: SmallVec<[ReplicaId; 4]>;
+        let several: SmallVec<ReplicaId, 4>;
         let table = match (delta.spans.as_slice(), delta.others.as_slice()) {
             ([span], []) => std::slice::from_ref(&span.replica),
             _ => {
@@ -142,7 +142,7 @@ impl<'a> Merge<'a> {
         if let Some(apart) = apart {
             body.removals_apart = Some(Box::new(std::mem::take(&mut apart.removals)));
             for (path, ops) in &apart.texts {
-                body.texts.push((path.clone(), Ops::from_slice(ops)));
+                body.texts.push((path.clone(), Ops::from(ops.as_slice())));
             }
         }
         decode_into(&mut body, delta, table)?;
@@ -153,7 +153,7 @@ impl<'a> Merge<'a> {
         })?;
         let seen = self.state.check_horizon(&ordered, &body.parents).map_err(|_| ApplyError::Late)?;
         let marks = body.state.fragment.marks();
-        let mut texts = SmallVec::<[NodeIdx; 2]>::new();
+        let mut texts = SmallVec::<NodeIdx, 2>::new();
         for (path, _) in &body.texts {
             texts.push(self.state.nodes_mut().node_at(path));
         }

@@ -445,10 +445,10 @@ impl Text {
     }
 
     /// The visible characters of a range as runs without anything in between, not even deleted characters.
-    pub(crate) fn stretches(&self, range: Range<usize>) -> SmallVec<[Span; 2]> {
+    pub(crate) fn stretches(&self, range: Range<usize>) -> SmallVec<Span, 2> {
         let text = self.for_visible();
         let core = text.core();
-        let mut runs: SmallVec<[Span; 2]> = SmallVec::new();
+        let mut runs: SmallVec<Span, 2> = SmallVec::new();
         let mut last = None;
         let mut pos = range.start;
         while pos < range.end {

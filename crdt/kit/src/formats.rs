@@ -44,8 +44,7 @@ pub fn compact(bytes: &[u8]) {
     doc.transact(0, |tx| tx.text("padding").insert(0, &"-".repeat(1_024)));
     let earlier = doc.fork(id(200));
     let mut damage = Vec::new();
-    for (number, step) in (1..128).zip(bytes.chunks_exact(5)) {
-        let &[what, kind, a, b, c] = step else { continue };
+    for (number, &[what, kind, a, b, c]) in (1..128).zip(bytes.as_chunks().0) {
         match what % 8 {
             0..=5 => doc.transact(u64::from(number), |tx| edit(tx, kind, a, b, c)),
             6 => {
@@ -116,8 +115,7 @@ fn can_be_kept(doc: &Doc) {
 /// garbage, and are saved and loaded in every format. At the end, they must converge.
 pub fn forget(bytes: &[u8]) {
     let mut docs: Vec<Doc> = (0..3).map(|n| Doc::new(id(n))).collect();
-    for (time, step) in bytes.chunks_exact(8).take(192).enumerate() {
-        let &[what, to, from, kind, a, b, c, _] = step else { continue };
+    for (time, &[what, to, from, kind, a, b, c, _]) in bytes.as_chunks().0.iter().take(192).enumerate() {
         let cut = stable(&docs, to % 3);
         let Some(source) = docs.get(usize::from(from % 3)).cloned() else { continue };
         let Some(doc) = docs.get_mut(usize::from(to % 3)) else { continue };

@@ -95,8 +95,7 @@ fn sound(doc: &Doc) {
 /// end, they must converge and encode to the same bytes.
 pub fn merge(bytes: &[u8]) {
     let mut docs: Vec<Doc> = (0..3).map(|n| Doc::new(id(n))).collect();
-    for (time, step) in bytes.chunks_exact(8).take(256).enumerate() {
-        let &[what, to, from, kind, a, b, c, _] = step else { continue };
+    for (time, &[what, to, from, kind, a, b, c, _]) in bytes.as_chunks().0.iter().take(256).enumerate() {
         let (to, from) = (usize::from(to % 3), usize::from(from % 3));
         let Some(source) = docs.get(from).cloned() else { continue };
         let Some(doc) = docs.get_mut(to) else { continue };

@@ -72,11 +72,11 @@ fn siphash(key: [u64; 2], bytes: &[u8]) -> u64 {
         key[0] ^ 0x6c79_6765_6e65_7261,
         key[1] ^ 0x7465_6462_7974_6573,
     ];
-    let chunks = bytes.chunks_exact(8);
+    let (chunks, rest) = bytes.as_chunks::<8>();
     let mut last = [0; 8];
-    last.iter_mut().zip(chunks.remainder()).for_each(|(to, from)| *to = *from);
+    last[..rest.len()].copy_from_slice(rest);
     let tail = u64::from_le_bytes(last) | (bytes.len() as u64) << 56;
-    let words = chunks.map(|chunk| chunk.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)));
+    let words = chunks.iter().copied().map(u64::from_le_bytes);
     for word in words.chain([tail]) {
         v[3] ^= word;
         (0..2).for_each(|_| sip_round(&mut v));

@@ -86,7 +86,7 @@ mod tests {
     fn bytes_make_deltas_that_hold_something() {
         let all: Vec<u8> = (0..4_000u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
         let mut held = 0;
-        for bytes in all.chunks_exact(100) {
+        for bytes in all.as_chunks::<100>().0 {
             held += u32::from(!Delta::arbitrary(&mut Unstructured::new(bytes)).unwrap().is_empty());
             let change = Change::<AwSet<u8>>::arbitrary(&mut Unstructured::new(bytes)).unwrap();
             held += u32::from(!change.events().is_empty());

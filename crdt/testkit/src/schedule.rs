@@ -240,7 +240,7 @@ impl Schedule {
     /// Decodes a schedule from any bytes. An incomplete last step, and steps beyond
     /// [`MAX_STEPS`](Self::MAX_STEPS), are ignored.
     pub fn from_bytes(bytes: &[u8]) -> Self {
-        let mut steps = bytes.chunks_exact(8).filter_map(|step| <[u8; 8]>::try_from(step).ok());
+        let mut steps = bytes.as_chunks::<8>().0.iter().copied();
         let [replicas, topology, graph_seed, late, form, ..] = steps.next().unwrap_or_default();
         let replicas = 2 + replicas % (Self::MAX_REPLICAS - 1);
         let topology = topology_of(topology);

@@ -263,7 +263,7 @@ proptest! {
             let delta = both[from].delta_since(&since);
             let result = third.apply(&delta);
             if delta.is_empty() || delta.is_known_to(third.version()) && result.is_ok() {
-                of = of.or(Some(from).filter(|_| !third.version().is_empty()));
+                of = of.or((!third.version().is_empty()).then_some(from));
             } else {
                 prop_assert!(matches!(result, Err(ApplyError::Missing | ApplyError::Refused(_))), "{result:?}");
             }

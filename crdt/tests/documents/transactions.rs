@@ -437,7 +437,7 @@ fn schemas_hold_unsigned_numbers_floats_bytes_and_options() {
         let mut upload = tx.edit_as::<Upload>();
         upload.size().set(u64::MAX);
         upload.parts().push(7_usize);
-        upload.progress().set(0.1);
+        upload.progress().set(0.1_f32);
         upload.hash().set(&b"abc"[..]);
         assert_eq!(upload.caption().get(), None);
         upload.caption().set("Lund".to_string());

@@ -157,9 +157,9 @@ impl Client {
                     text.replace_utf16(range, s);
                     expected.splice(whole.clone(), s);
                     // Which attributes the new text inherits is tested with the marks.
-                    for pos in whole.start..whole.start + s.encode_utf16().count() {
-                        expected.formats[pos] =
-                            text.attributes_utf16(pos).to_value().as_map().unwrap().clone();
+                    let inserted = expected.formats.iter_mut().enumerate().skip(whole.start);
+                    for (pos, format) in inserted.take(s.encode_utf16().count()) {
+                        *format = text.attributes_utf16(pos).to_value().as_map().unwrap().clone();
                     }
                 }
                 3 => {

@@ -46,7 +46,7 @@ fn through_json<T: Serialize + DeserializeOwned>(value: &T) -> T {
 }
 
 fn through_postcard<T: Serialize + DeserializeOwned>(value: &T) -> T {
-    postcard::from_bytes(&postcard::to_allocvec(value).unwrap()).unwrap()
+    postcard::from_bytes(&postcard::to_vec(value).unwrap()).unwrap()
 }
 
 fn through_cbor<T: Serialize + DeserializeOwned>(value: &T) -> T {
@@ -186,7 +186,7 @@ fn values_that_break_an_invariant_are_refused() {
         assert!(is_refused::<Span>(json!({"replica": a, "after": after, "to": to})));
     }
     for seq in [0, Dot::MAX_SEQ + 1] {
-        let bytes = postcard::to_allocvec(&Dot::new(id(1), seq)).unwrap();
+        let bytes = postcard::to_vec(&Dot::new(id(1), seq)).unwrap();
         assert!(postcard::from_bytes::<Dot>(&bytes).is_err());
     }
     let tagged = |seq: u64| json!({"dot": {"replica": a, "seq": seq}, "past": {&a: 1}, "stamp": 0, "op": 1});
@@ -204,8 +204,7 @@ fn damaged_messages_never_panic() {
     let a = recipe(3);
     let mut log = PoLog::new(id(1), 10);
     let op = log.apply(0, AwSetOp::Insert(1_u8));
-    let bytes =
-        postcard::to_allocvec(&(a.delta_since(&VersionVector::new()), op, Snapshot::from(&a))).unwrap();
+    let bytes = postcard::to_vec(&(a.delta_since(&VersionVector::new()), op, Snapshot::from(&a))).unwrap();
     type Message = (Change<Recipe>, Tagged<AwSetOp<u8>>, Snapshot<Replica<Recipe>>);
     for at in 0..bytes.len() {
         assert!(postcard::from_bytes::<Message>(&bytes[..at]).is_err());

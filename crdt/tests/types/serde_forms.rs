@@ -23,7 +23,7 @@ fn json(value: &impl Serialize) -> String {
 }
 
 fn postcard(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).unwrap()
+    postcard::to_vec(value).unwrap()
 }
 
 fn cbor(value: &impl Serialize) -> ciborium::Value {

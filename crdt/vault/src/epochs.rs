@@ -145,6 +145,7 @@ fn unwrap(node: &Node, recipient: Id, keys: &PrivateKeys) -> Option<Secret> {
 fn open_links(node: &Node, key: &Secret) -> Vec<(Id, Secret)> {
     let Body::Epoch(epoch) = &node.record.body else { return Vec::new() };
     let links = Zeroizing::new(key.derive("links", &[]).decrypt(&epoch.links).unwrap_or_default());
-    let link = |bytes: &[u8]| Some((Id(*bytes.first_chunk()?), Secret::from(*bytes.last_chunk()?)));
-    links.chunks_exact(LINK_BYTES).filter_map(link).collect()
+    let link =
+        |bytes: &[u8; LINK_BYTES]| Some((Id(*bytes.first_chunk()?), Secret::from(*bytes.last_chunk()?)));
+    links.as_chunks().0.iter().filter_map(link).collect()
 }

@@ -120,7 +120,7 @@ impl<'a> Item<'a> {
 }
 
 pub(super) fn encode(key: &hmac::Key, sender: u64, items: &[&Item<'_>]) -> Vec<u8> {
-    let mut message = postcard::to_allocvec(&(sender, items)).unwrap_or_default();
+    let mut message = postcard::to_vec(&(sender, items)).unwrap_or_default();
     let tag = hmac::sign(key, &message);
     message.extend_from_slice(tag.as_ref());
     message

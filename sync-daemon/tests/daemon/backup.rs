@@ -128,7 +128,7 @@ async fn every_kind_of_document_is_restored_from_memory_the_log_and_the_tables()
 
 /// Edits its own documents, old and new ones, and records each write that the daemon reports as durable.
 async fn keep_writing(app: Peer, writer: usize, acknowledged: Arc<Mutex<Vec<(DocId, String)>>>) {
-    for n in 0_usize.. {
+    for n in 0..usize::MAX {
         let doc = id(&format!("load/{}/{writer}", if n % 2 == 0 { n } else { n % 5 }));
         let key = format!("k{n}");
         // Large values fill the log, so that checkpoints run during the backup.

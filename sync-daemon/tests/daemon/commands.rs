@@ -46,7 +46,7 @@ async fn proxy(upstream: SocketAddr, kind: Proxy) -> (SocketAddr, Arc<AtomicUsiz
     let (address, sent) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
     let counter = Arc::clone(&sent);
     tokio::spawn(async move {
-        for number in 1.. {
+        for number in 1..usize::MAX {
             let (mut client, _) = listener.accept().await.unwrap();
             let counter = Arc::clone(&counter);
             tokio::spawn(async move {

@@ -71,7 +71,7 @@ impl Saved {
 
     pub(crate) async fn save_marks(&self, marks: &Marks) {
         // Without them, the next start only takes longer.
-        let _ = self.write(MARKS, postcard::to_allocvec(marks).unwrap_or_default().into()).await;
+        let _ = self.write(MARKS, postcard::to_vec(marks).unwrap_or_default().into()).await;
     }
 
     async fn read(&self, file: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {

@@ -126,11 +126,11 @@ macro_rules! as_theirs {
         }
 
         fn message_len(message: &Self::Message) -> usize {
-            postcard::to_allocvec(message).expect("an operation that serializes").len()
+            postcard::to_vec(message).expect("an operation that serializes").len()
         }
 
         fn saved_len(&self) -> usize {
-            postcard::to_allocvec(&self.value).expect("a value that serializes").len()
+            postcard::to_vec(&self.value).expect("a value that serializes").len()
         }
     };
 }

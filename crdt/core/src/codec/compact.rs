@@ -17,7 +17,7 @@ pub(super) struct Previous {
     /// The replica of the last dot, by its index in the table.
     replica: usize,
     /// For each replica in the table, its last sequence number. Starts at 1.
-    seqs: SmallVec<[u64; 2]>,
+    seqs: SmallVec<u64, 2>,
     stamp: u64,
     key: PreviousKey,
     /// Whether a map key is being written or read.

@@ -88,7 +88,7 @@ impl<K: Ord + Clone> Index<K> {
                     [] => {}
                     [dot] => insert(all, dot.replica, dot.seq, dot.seq, key),
                     dots => {
-                        let mut dots: SmallVec<[Dot; 4]> = dots.into();
+                        let mut dots: SmallVec<Dot, 4> = dots.into();
                         dots.lean_sort_unstable();
                         for run in dots.chunk_by(|a, b| a.replica == b.replica && a.seq + 1 == b.seq) {
                             insert(all, run[0].replica, run[0].seq, run[run.len() - 1].seq, key.clone());

@@ -142,7 +142,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
             store.for_each_dot(&mut |dot| any = any || contains(dot));
             any
         };
-        let mut asked: SmallVec<[Span; 2]> = SmallVec::new();
+        let mut asked: SmallVec<Span, 2> = SmallVec::new();
         let spans = spans.inspect(|span| asked.extend(self.implicit_key.map(|_| *span)));
         if self.index.within(spans, |key| keys.push(key)) {
             if let Some(implicit_key) = self.implicit_key {
@@ -192,7 +192,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         let (added, removed) = changes.since(before);
         if self.implicit_key.is_some() && self.index.is_built() {
             let indexed = added.iter().filter(|dot| !is_implicit(self.implicit_key, &key, **dot));
-            let indexed: SmallVec<[Dot; 1]> = indexed.copied().collect();
+            let indexed: SmallVec<Dot, 1> = indexed.copied().collect();
             return self.index.note(key, &indexed, removed);
         }
         self.index.note(key, added, removed);

@@ -260,7 +260,7 @@ impl RemovalLog {
 
     /// Takes out the entries of these events.
     #[inline]
-    fn take_within(&mut self, events: &DotRanges) -> SmallVec<[(Dot, Removal); 1]> {
+    fn take_within(&mut self, events: &DotRanges) -> SmallVec<(Dot, Removal), 1> {
         let mut taken = SmallVec::new();
         if let Some(event) = events.only_dot() {
             if let Some(removal) = self.entries.remove(&event) {
@@ -268,7 +268,7 @@ impl RemovalLog {
             }
             return taken;
         }
-        let mut included = SmallVec::<[Dot; 2]>::new();
+        let mut included = SmallVec::<Dot, 2>::new();
         self.for_each_within(events, |event, _| included.push(event));
         for event in included {
             if let Some(removal) = self.entries.remove(&event) {

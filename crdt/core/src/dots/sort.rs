@@ -11,7 +11,7 @@ use crate::util::sort::LeanSort;
 use crate::util::sorted::SortedMap;
 
 /// The dots of one edit or of a small set need no allocation.
-type Dots<T> = SmallVec<[(Dot, T); 8]>;
+type Dots<T> = SmallVec<(Dot, T), 8>;
 
 /// Collects dots in any order, each with a payload, and then sorts them.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct DotSorter<T> {
 impl<T: Copy> DotSorter<T> {
     #[doc(hidden)]
     pub const fn new() -> Self {
-        DotSorter { dots: Dots::new_const(), in_order: true }
+        DotSorter { dots: Dots::new(), in_order: true }
     }
 
     #[doc(hidden)]

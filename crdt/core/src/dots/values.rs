@@ -10,7 +10,7 @@ use crate::id::Dot;
 use crate::util::sorted::{self, SortedMap};
 
 /// Values that are sorted by dot.
-pub(super) type List<V> = SmallVec<[(Dot, V); 1]>;
+pub(super) type List<V> = SmallVec<(Dot, V), 1>;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Values<V> {
@@ -56,7 +56,7 @@ impl<V> Values<V> {
     pub(super) fn take(&mut self) -> (List<V>, Unread) {
         match core::mem::replace(self, Values::None) {
             Values::None => (List::new(), Unread::NONE),
-            Values::One(value) => (List::from_buf([value]), Unread::NONE),
+            Values::One(value) => (List::inline([value]), Unread::NONE),
             Values::Other(other) => (List::from_vec(other.0.into_entries()), other.1),
         }
     }

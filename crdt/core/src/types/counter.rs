@@ -108,7 +108,7 @@ impl<N: Total> Totals<N> {
     }
 
     fn update(&mut self, cx: &mut Cx, f: impl FnOnce(&mut N)) {
-        let own: SmallVec<[Dot; 1]> = self.of(cx.author()).map(|(dot, _)| *dot).collect();
+        let own: SmallVec<Dot, 1> = self.of(cx.author()).map(|(dot, _)| *dot).collect();
         let mut total = N::default();
         for dot in own {
             cx.remove(dot);
@@ -227,7 +227,7 @@ impl<N: Total> DotStore for Totals<N> {
             return self.join_many(ours, other, theirs, changes);
         }
         let seen = self.within(theirs.iter_ranges()).map(|(dot, _)| *dot);
-        let gone: SmallVec<[Dot; 4]> = seen.filter(|dot| other.entries.get(dot).is_none()).collect();
+        let gone: SmallVec<Dot, 4> = seen.filter(|dot| other.entries.get(dot).is_none()).collect();
         for (dot, total) in other.entries.iter() {
             if self.entries.get(dot).is_none() && !ours.contains(*dot) {
                 changes.add(*dot);

@@ -558,7 +558,7 @@ impl<V: DotStore> DotStore for Tree<V> {
             return self.nodes.join_ended(ended, ours, &other.nodes, theirs, changes);
         }
         let touched = ended.iter().chain(other.nodes.iter().map(|(node, _)| node));
-        let touched: SmallVec<[NodeId; 1]> = touched.copied().collect();
+        let touched: SmallVec<NodeId, 1> = touched.copied().collect();
         self.reshape(&touched, |nodes| nodes.join_ended(ended, ours, &other.nodes, theirs, changes));
     }
 

@@ -49,7 +49,7 @@ fn json_in(value: &str) -> Option<Json> {
 }
 
 /// The numbers of a container's ancestors, outermost first, and its own.
-pub(super) type Path = SmallVec<[usize; 4]>;
+pub(super) type Path = SmallVec<usize, 4>;
 
 #[derive(Clone)]
 pub(super) struct Container {

@@ -171,7 +171,7 @@ impl Gatherer<'_, '_> {
         }
 
         // Any other container takes in the lines between, if they fit where their neighbours are.
-        let path = Path::from_slice(&last.path[..=innermost]);
+        let path = Path::from(&last.path[..=innermost]);
         let holds_lines = last.path.len() == path.len() || first.path.len() == path.len();
         let is_table = path[depth..].iter().any(|above| self.containers[*above].node.is_cell());
         let between = &mut entries[earlier.end..run.start];

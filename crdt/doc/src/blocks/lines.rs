@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::SortedSet;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::description::Parent;
 use super::format::{ATOM, BLOCK, ID, id_of};
@@ -15,7 +15,7 @@ use crate::text::Text;
 #[derive(Clone, Debug)]
 pub(super) struct Line {
     /// Its pieces, in the order in which they are shown.
-    pub(super) pieces: SmallVec<[usize; 1]>,
+    pub(super) pieces: SmallVec<usize, 1>,
     /// The block and its ancestors as this line names them. All have ids.
     pub(super) node: Arc<Node>,
     pub(super) parents: Vec<Parent>,
@@ -87,7 +87,7 @@ pub(super) fn join(
         let is_outdated = head.kind == Kind::Marked && !head.description.has_ids && head.get(BLOCK).is_some();
         let parents = head.description.parents.clone();
         lines.push(Line {
-            pieces: smallvec![index],
+            pieces: SmallVec::inline([index]),
             node,
             parents,
             is_outdated,

@@ -50,11 +50,11 @@ impl Splice {
 
 #[derive(Clone, Debug)]
 struct Row {
-    pieces: SmallVec<[usize; 1]>,
+    pieces: SmallVec<usize, 1>,
     /// How many ancestors it shares with the row before it.
     continues: usize,
     /// Its other ancestors, outermost first, and then its block.
-    nodes: SmallVec<[Arc<Node>; 1]>,
+    nodes: SmallVec<Arc<Node>, 1>,
     /// Whether it also has an ancestor that the editor cannot show.
     is_in_hidden: bool,
 }
@@ -62,13 +62,13 @@ struct Row {
 impl Row {
     fn new(layout: &Layout, row: usize) -> Row {
         let (tree, leaf) = (&layout.tree, layout.rows[row]);
-        let mut nodes = SmallVec::from_buf([Arc::clone(&tree[leaf].node)]);
+        let mut nodes = SmallVec::inline([Arc::clone(&tree[leaf].node)]);
         for above in tree.opened_by(leaf) {
             nodes.insert(0, Arc::clone(&tree[above].node));
         }
         let continues = tree.ancestors(leaf).count() + 1 - nodes.len();
         let is_in_hidden = tree.ancestors(leaf).chain([leaf]).any(|node| !tree[node].data.unknown.is_empty());
-        Row { pieces: SmallVec::from_slice(layout.pieces_of(row)), continues, nodes, is_in_hidden }
+        Row { pieces: SmallVec::from(layout.pieces_of(row)), continues, nodes, is_in_hidden }
     }
 }
 

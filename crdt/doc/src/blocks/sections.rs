@@ -25,7 +25,7 @@ pub(super) struct Section {
     pieces: usize,
     rows: usize,
     /// The names of its lines and containers, sorted.
-    names: SmallVec<[u64; 1]>,
+    names: SmallVec<u64, 1>,
     /// Whether it has a list or quote at the top level.
     may_join: bool,
     /// Whether it has a container other than a table there.
@@ -49,7 +49,7 @@ impl Section {
     fn append(&mut self, next: Section) {
         self.pieces += next.pieces;
         self.rows += next.rows;
-        self.names.extend_from_slice(&next.names);
+        self.names.extend_from_slice_copy(&next.names);
         self.may_join |= next.may_join;
         self.has_container |= next.has_container;
         self.heeds_blanks |= next.heeds_blanks;

@@ -51,7 +51,7 @@ fn lengths(bytes: &[u8]) -> [usize; 256] {
     for _ in 0..BITS {
         let before = levels.last().map_or(&[][..], Vec::as_slice);
         let mut items = symbols.clone();
-        items.extend(before.chunks_exact(2).map(|two| (two[0].0 + two[1].0, None)));
+        items.extend(before.as_chunks().0.iter().map(|[first, second]| (first.0 + second.0, None)));
         sort(&mut items);
         levels.push(items);
     }

@@ -26,14 +26,14 @@ pub(crate) type AllWriters = Arc<[ReplicaId]>;
 pub(super) enum Writers {
     Ids(Arc<[ReplicaId]>),
     /// The table as it is in a file.
-    Positions(SmallVec<[u8; 16]>, AllWriters),
+    Positions(SmallVec<u8, 16>, AllWriters),
 }
 
 impl Writers {
     pub(super) fn decode(r: &mut Reader<'_>, all: &AllWriters) -> Result<Writers, DecodeError> {
         let table = r.bytes()?;
         let Some((&IDS, ids)) = table.split_first() else {
-            return Ok(Writers::Positions(SmallVec::from_slice(table), Arc::clone(all)));
+            return Ok(Writers::Positions(SmallVec::from(table), Arc::clone(all)));
         };
         let mut r = Reader::new(ids, &[]);
         let mut ids = Vec::new();

@@ -58,7 +58,7 @@ pub(crate) struct Body<'a> {
 }
 
 /// Texts by path, each with its operations.
-type Texts<'a> = SmallVec<[(Path, Ops<'a>); 1]>;
+type Texts<'a> = SmallVec<(Path, Ops<'a>), 1>;
 
 /// The effects of a delta's events on the containers.
 #[derive(Debug, Default)]

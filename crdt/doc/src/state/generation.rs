@@ -140,7 +140,7 @@ impl Generation {
         let Some(replacement) = greatest.replacement() else { return (greatest, greatest) };
 
         // Each past generation with a text keeps its node, so there may be many, which most maps need not pass.
-        let mut plain = SmallVec::<[_; 2]>::new();
+        let mut plain = SmallVec::<_, 2>::new();
         if children.has_renewed_registers() {
             for child in renewed {
                 if let Some(Container::Register(register)) = child.container() {

@@ -152,7 +152,7 @@ impl List {
     }
 
     /// The placeholders to which an element was moved, with the winner last. There are none if it was not moved.
-    pub(super) fn moved_to(&self, element: Dot) -> SmallVec<[Dot; 1]> {
+    pub(super) fn moved_to(&self, element: Dot) -> SmallVec<Dot, 1> {
         let Some(register) = self.slots.get(&element) else { return SmallVec::new() };
         register.losers().map(|(_, slot)| slot).chain(register.get()).copied().collect()
     }

@@ -459,7 +459,7 @@ impl Decode for Key {
 
 /// The keys from the root down.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct Path(SmallVec<[Key; 1]>);
+pub(crate) struct Path(SmallVec<Key, 1>);
 
 impl Path {
     /// The path of the root, with room for this many keys.

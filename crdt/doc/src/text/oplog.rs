@@ -226,7 +226,7 @@ impl PackedEntry {
 #[derive(Clone, Debug, Default)]
 struct ReplicaLog {
     /// The first event of each entry: only these are searched.
-    firsts: SmallVec<[u64; 2]>,
+    firsts: SmallVec<u64, 2>,
     entries: SegmentedVec<PackedEntry>,
     overflow: Option<Box<OverflowIds>>,
     /// All text that the replica has inserted.

@@ -467,7 +467,7 @@ impl Sequence {
         // Runs with consecutive numbers are recorded as one, whatever was inserted between them.
         let runs = rest.runs.iter().filter(|_| !self.is_unindexed);
         let runs = runs.map(|run| (run.first().replica, run.first().seq, run.end()));
-        let mut moved: SmallVec<[(u32, u64, u64); 32]> = runs.collect();
+        let mut moved: SmallVec<(u32, u64, u64), 32> = runs.collect();
         moved.lean_sort_unstable();
         for runs in moved.chunk_by(|a, b| a.0 == b.0 && a.2 == b.1) {
             let ((replica, first, _), (_, _, end)) = (runs[0], runs[runs.len() - 1]);

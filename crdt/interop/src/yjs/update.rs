@@ -64,7 +64,7 @@ impl Update {
     /// and then has everything in `target`.
     pub(super) fn leads(&self, version: &VersionVector, target: &VersionVector) -> bool {
         // Most updates have one client. Yjs names none twice, so each is checked by itself.
-        let mut ends: SmallVec<[(ReplicaId, u64); 2]> = SmallVec::new();
+        let mut ends: SmallVec<(ReplicaId, u64), 2> = SmallVec::new();
         for (client, blocks) in &self.written {
             let follow = |end: u64, block: &Block| (block.after <= end).then_some(end.max(block.to));
             let Some(end) = blocks.iter().try_fold(version.get(*client), follow) else { return false };

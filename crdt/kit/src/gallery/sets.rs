@@ -176,7 +176,10 @@ wrong! {
 wrong! {
     /// `clear` resets the state, which discards the tombstones.
     ClearForgets((BTreeSet<u8>, BTreeSet<u8>)) -> BTreeSet<u8>;
-    command(_, pick) -> Option<Do> { Some(choose(pick)).filter(|_| !pick.flip()) }
+    command(_, pick) -> Option<Do> {
+        let chosen = choose(pick);
+        (!pick.flip()).then_some(chosen)
+    }
     edit(s, _, _, what) {
         match what {
             Some(Do::Add(m)) => { s.0.insert(*m); }

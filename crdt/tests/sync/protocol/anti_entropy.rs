@@ -149,8 +149,8 @@ fn app_of(docs: usize) -> Net {
     toy.write(b"x");
     let delta = toy.delta_since(&Default::default());
     for doc in 0..docs {
-        for p in 0..2 {
-            net.peers[p].node.load(
+        for (p, peer) in net.peers[..2].iter_mut().enumerate() {
+            peer.node.load(
                 format!("app/{doc}").parse().unwrap(),
                 Toy::load(id(p, 0), std::slice::from_ref(&delta)),
             );

@@ -128,8 +128,8 @@ fn presence_crosses_a_mesh_along_a_tree() {
     for step in 0..10 {
         show(&mut net, c, &[100 + step]);
         net.run(100);
-        for p in 0..6 {
-            assert_eq!(net.peers[p].node.presence(&"doc".parse().unwrap()), [(id(c, 0), vec![100 + step])]);
+        for peer in &net.peers[..6] {
+            assert_eq!(peer.node.presence(&"doc".parse().unwrap()), [(id(c, 0), vec![100 + step])]);
         }
     }
     assert_eq!(net.controls() - before, 10 * (5 + 1)); // to each daemon, and from the client to the first
@@ -178,8 +178,8 @@ fn gateway_presence_spreads_and_expires_without_renewal() {
             clock += 1;
             assert_eq!(says(&mut net, through, clock, Some(&[clock as u8])), clock);
             assert_eq!(says(&mut net, (through + 1) % 4, clock - 1, Some(b"late")), clock);
-            for p in 0..4 {
-                assert_eq!(net.peers[p].node.presence(&doc), [(ann, vec![clock as u8])], "{through} {p}");
+            for (p, peer) in net.peers[..4].iter().enumerate() {
+                assert_eq!(peer.node.presence(&doc), [(ann, vec![clock as u8])], "{through} {p}");
             }
         }
         clock += 1;

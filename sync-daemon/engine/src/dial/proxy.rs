@@ -50,7 +50,8 @@ impl Settings {
         let hosts = Vec::from_iter(
             entries.map(|(host, _)| host.trim_start_matches("*.")).filter(|it| !it.is_empty()),
         );
-        let intercept = |url: &str| Matcher::builder().all(url).no(hosts.join(",")).build().intercept(&uri);
+        let intercept =
+            |url: &str| Matcher::builder().all(url).no(hosts.join(",")).build_lossy().intercept(&uri);
         // The library ignores a URL that it cannot parse, so the exceptions are tested with one that it can.
         let is_used = !hosts.contains(&"*") && intercept("http://proxy").is_some();
         is_used.then(|| Proxy(intercept(&escape_login(url))))

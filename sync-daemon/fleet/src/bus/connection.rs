@@ -205,8 +205,8 @@ impl Connection {
 
 /// The value of a field in a reply that lists names and values in turn.
 fn field(reply: &Value, name: &str) -> Option<String> {
-    let mut pairs = reply.as_sequence()?.chunks_exact(2);
-    pairs.find_map(|pair| text(pair.first()?).filter(|key| key == name).and(text(pair.last()?)))
+    let (pairs, _) = reply.as_sequence()?.as_chunks();
+    pairs.iter().find_map(|[key, value]| text(key).filter(|key| key == name).and(text(value)))
 }
 
 fn text(value: &Value) -> Option<String> {

@@ -116,7 +116,7 @@ impl fmt::Debug for Ticket {
 
 impl fmt::Display for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut bytes = postcard::to_allocvec(&self.0).map_err(|_| fmt::Error)?;
+        let mut bytes = postcard::to_vec(&self.0).map_err(|_| fmt::Error)?;
         bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
         f.write_str(&format!("{PREFIX}{FORMAT}{}", BASE32_NOPAD.encode(&bytes)).to_lowercase())
     }

@@ -85,7 +85,7 @@ impl Connection {
                 let _ = super::read_body(response).await;
             } else {
                 // Each attempt restarts the wait for the answer, which must end if the daemon is gone.
-                return std::future::pending().await;
+                std::future::pending::<()>().await;
             }
         }
     }

@@ -71,7 +71,7 @@ impl Directory for DataDir {
         let file = Arc::new(OpenFile {
             _claim: claim,
             identify: self.identify,
-            disk: FileBackend::new(opened).map_err(io::Error::other)?,
+            disk: FileBackend::new(opened),
             known: Mutex::new(Known { path, identity, head: Vec::new() }),
         });
         files.insert(name.to_owned(), Arc::downgrade(&file));
@@ -173,7 +173,7 @@ impl OpenFile {
 
     fn check_head(&self, known: &Known) -> io::Result<()> {
         let mut found = vec![0; known.head.len()];
-        match self.disk.read(0, &mut found) {
+        match self.disk.read(0, &mut found).map_err(io::Error::from) {
             Ok(()) if found == known.head => Ok(()),
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
             _ => Err(known.error("was overwritten")),
@@ -189,30 +189,30 @@ struct Checked {
 }
 
 impl StorageBackend for Checked {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.disk.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.disk.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         lock(&self.file.known).forget_from(len);
         self.file.disk.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.file.disk.sync_data()?;
         // Losing the copy that is being built must end only that copy, before its name replaces the database.
         let is_copy = lock(&self.file.known).path.ends_with(TEMPORARY);
         if is_copy {
             self.file.check()?;
         }
-        self.dir.check()
+        Ok(self.dir.check()?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut known = lock(&self.file.known);
         if offset > 0 {
             known.forget_from(offset);
@@ -227,7 +227,7 @@ impl StorageBackend for Checked {
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.disk.close()
     }
 

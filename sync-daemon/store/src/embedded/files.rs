@@ -382,7 +382,7 @@ impl Directory for Path {
     }
 
     fn file(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(FileBackend::new(open_or_create(&self.join(name))?).map_err(io::Error::other)?))
+        Ok(Box::new(FileBackend::new(open_or_create(&self.join(name))?)))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -12,7 +12,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::state::lock;
 
@@ -39,11 +39,14 @@ pub(super) fn is_no_room(error: &io::Error) -> bool {
 
 impl Change {
     fn apply(&self, file: &dyn StorageBackend) -> Result<(), Fault> {
-        let fault = |error| if is_no_room(&error) { Fault::NoRoom(error) } else { Fault::Final(error) };
+        let fault = |error: BackendError| {
+            let error = io::Error::from(error);
+            if is_no_room(&error) { Fault::NoRoom(error) } else { Fault::Final(error) }
+        };
         match self {
             Change::Write(offset, data) => file.write(*offset, data).map_err(fault),
             Change::SetLen(len) => file.set_len(*len).map_err(fault),
-            Change::Sync => file.sync_data().map_err(Fault::Final),
+            Change::Sync => file.sync_data().map_err(|error| Fault::Final(error.into())),
         }
     }
 
@@ -170,14 +173,14 @@ impl File {
 
     pub(super) fn len(&self) -> io::Result<u64> {
         let len = read(&self.unsynced).len;
-        len.map_or_else(|| self.disk.len(), Ok)
+        Ok(len.map_or_else(|| self.disk.len(), Ok)?)
     }
 
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let unsynced = read(&self.unsynced);
         let Some(len) = unsynced.len else {
             drop(unsynced); // so that writers do not wait for readers
-            return self.disk.read(offset, out);
+            return Ok(self.disk.read(offset, out)?);
         };
         if offset.saturating_add(out.len() as u64) > len {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -216,7 +219,7 @@ impl File {
         let mut unsynced = write(&self.unsynced);
         // Until the later changes are repeated too, the file may be older than what was read from it.
         if unsynced.len.is_none() {
-            unsynced.len = Some(self.disk.len().map_err(Fault::Final)?);
+            unsynced.len = Some(self.disk.len().map_err(|error| Fault::Final(error.into()))?);
         }
         match unsynced.changes.get(position) {
             Some((_, Change::Sync)) => {

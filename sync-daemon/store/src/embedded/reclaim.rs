@@ -311,6 +311,6 @@ fn compact_in_place(dir: &Path) -> Result<(), Error> {
     let _lock = dir.lock();
     let mut db = Database::builder().set_cache_size(Options::default().pages).open(dir.join(TABLES))?;
     copy::reset_free(&db)?;
-    db.compact()?;
+    db.compact(redb::CompactionMode::Balanced)?;
     Ok(())
 }

@@ -46,34 +46,34 @@ impl Failing {
 }
 
 impl StorageBackend for Failing {
-    fn len(&self) -> std::io::Result<u64> {
+    fn len(&self) -> Result<u64, redb::BackendError> {
         self.inner.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), redb::BackendError> {
         self.inner.read(offset, out)?;
         let bad = self.bad.lock().unwrap();
         let has = |bytes: &[u8]| out.windows(bytes.len()).any(|part| part == bytes);
         if bad.is_empty() || !has(bad.as_bytes()) {
             Ok(())
         } else {
-            Err(std::io::Error::other("a bad sector"))
+            Err(std::io::Error::other("a bad sector").into())
         }
     }
 
-    fn set_len(&self, len: u64) -> std::io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), redb::BackendError> {
         if self.only_syncs { Ok(()) } else { self.gate() }?;
         self.inner.set_len(len)
     }
 
-    fn sync_data(&self) -> std::io::Result<()> {
+    fn sync_data(&self) -> Result<(), redb::BackendError> {
         let unsynced = std::mem::take(&mut *self.unsynced.lock().unwrap());
-        self.gate().inspect_err(|_| {
+        self.gate().map_err(redb::BackendError::Io).inspect_err(|_| {
             unsynced.iter().for_each(|(at, len)| self.inner.write(*at, &vec![0; *len]).unwrap());
         })
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> std::io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), redb::BackendError> {
         if self.only_syncs { Ok(()) } else { self.gate() }?;
         self.unsynced.lock().unwrap().push((offset, data.len()));
         self.inner.write(offset, data)

@@ -13,8 +13,8 @@ use crdt::sync::{DocId, Document, Kind};
 use crdt::{Replicated, VersionVector};
 use redb::backends::FileBackend;
 use redb::{
-    Database, DatabaseError, Key, ReadTransaction, ReadableDatabase, StorageBackend, StorageError,
-    TableError, TableHandle, Value,
+    BackendError, Database, DatabaseError, Key, ReadTransaction, ReadableDatabase, StorageBackend,
+    StorageError, TableError, TableHandle, Value,
 };
 use thiserror::Error;
 
@@ -189,7 +189,7 @@ pub(super) fn verify_with(
 }
 
 fn open(path: &Path) -> io::Result<FileBackend> {
-    FileBackend::new(File::open(path)?).map_err(io::Error::other)
+    File::open(path).map(FileBackend::new)
 }
 
 /// A missing half of the log counts as empty, as it does when the daemon starts.
@@ -277,7 +277,7 @@ impl Check<'_> {
     fn upgraded_copy(&mut self, old: &Database, logs: &[Vec<u8>; 2]) -> Result<(), VerifyError> {
         let state = Arc::<StoreState>::default();
         let create =
-            || files::database(Box::new(FileBackend::new(tempfile::tempfile()?)?), PAGE_CACHE_BYTES, &state);
+            || files::database(Box::new(FileBackend::new(tempfile::tempfile()?)), PAGE_CACHE_BYTES, &state);
         let db = Arc::new(create().map_err(|error| VerifyError::Copy(error.to_string()))?);
         let copied = guarded(|| {
             tables::prepare(&db)?;
@@ -441,23 +441,23 @@ impl ReadOnly {
 }
 
 impl StorageBackend for ReadOnly {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.0.read(offset, out)
     }
 
-    fn set_len(&self, _: u64) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    fn set_len(&self, _: u64) -> Result<(), BackendError> {
+        Err(BackendError::Io(io::ErrorKind::ReadOnlyFilesystem.into()))
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    fn write(&self, _: u64, _: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::Io(io::ErrorKind::ReadOnlyFilesystem.into()))
     }
 }

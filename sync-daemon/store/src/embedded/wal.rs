@@ -76,7 +76,7 @@ pub(super) struct Header {
 impl Header {
     /// The first intact copy in the bytes of a half.
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
-        bytes.chunks_exact(HEADER).take(2).find_map(|copy| {
+        bytes.as_chunks::<HEADER>().0.iter().take(2).find_map(|copy| {
             let (fields, sum) = copy.split_last_chunk()?;
             let field = |n: usize| fields.get(8 * n..)?.first_chunk().copied().map(u64::from_le_bytes);
             let header =
@@ -110,7 +110,10 @@ pub(super) fn secure_tail(file: &dyn StorageBackend, bytes: &[u8], header: Heade
     }
     match bytes.get(start..end) {
         None | Some([]) => Ok(()),
-        Some(tail) => file.write(header.synced, tail).and_then(|()| file.sync_data()),
+        Some(tail) => {
+            file.write(header.synced, tail)?;
+            Ok(file.sync_data()?)
+        }
     }
 }
 
@@ -171,7 +174,7 @@ impl WalFile {
     /// Overwrites the old records of a half that was just [restarted](Self::restart), as they may have content
     /// that is to be trimmed.
     pub(super) fn wipe(&mut self) -> io::Result<()> {
-        self.disk.write(self.at, &vec![0; self.len.saturating_sub(self.at) as usize])
+        Ok(self.disk.write(self.at, &vec![0; self.len.saturating_sub(self.at) as usize])?)
     }
 
     /// Prepares records for writing. Returns whether there is room; an empty half has room for any.
@@ -200,7 +203,7 @@ impl WalFile {
     pub(super) fn sync(&mut self) -> io::Result<()> {
         self.disk.sync_data()?;
         self.header.synced = self.at;
-        self.disk.write(0, &self.header.to_bytes())
+        Ok(self.disk.write(0, &self.header.to_bytes())?)
     }
 }
 

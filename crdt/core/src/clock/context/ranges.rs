@@ -373,7 +373,7 @@ impl Decode for DotRanges {
 
 fn decode_runs(r: &mut Reader<'_>) -> Result<Runs, DecodeError> {
     let n = r.count(2)?;
-    let mut ranges: SmallVec<[(u64, u64); 1]> = SmallVec::with_capacity(n);
+    let mut ranges: SmallVec<(u64, u64), 1> = SmallVec::with_capacity(n);
     for i in 0..n {
         let end = ranges.last().map_or(0, |last| last.1);
         let (gap, less_one) = (r.u64()?, r.u64()?);

@@ -19,7 +19,7 @@ mod target {
     /// A number that has not been returned before, or 0 once all are used up.
     pub(super) fn new_label() -> usize {
         static NEXT: AtomicUsize = AtomicUsize::new(1);
-        NEXT.fetch_update(Relaxed, Relaxed, |label| label.checked_add(1)).unwrap_or(0)
+        NEXT.try_update(Relaxed, Relaxed, |label| label.checked_add(1)).unwrap_or(0)
     }
 }
 

@@ -100,7 +100,7 @@ impl<O: PureOp> Entries<O> {
     /// Drops what a new operation overrides, and keeps it unless it is done. Its author had seen `past`.
     pub(super) fn deliver(&mut self, new: Open<O>, past: &VersionVector) {
         if new.op.is_done_at_once() {
-            let slots: SmallVec<[Slot; 1]> = self.matching(|old| old.compare_keys(&new.op)).collect();
+            let slots: SmallVec<Slot, 1> = self.matching(|old| old.compare_keys(&new.op)).collect();
             for slot in slots {
                 if let Some(last) = self.drop_overridden(slot, &new.op, past) {
                     self.release(slot, &last);

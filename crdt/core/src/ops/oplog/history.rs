@@ -86,7 +86,7 @@ impl<O: PureOp> History<O> {
     }
 
     /// Appends what [`PureOp::eval`] needs, in its order.
-    pub(super) fn collect_for_value<'a>(&'a self, ops: &mut SmallVec<[&'a O; 2]>) {
+    pub(super) fn collect_for_value<'a>(&'a self, ops: &mut SmallVec<&'a O, 2>) {
         let History::Many(many) = self else { return ops.extend(self.any()) };
         if let Some(total) = &many.total {
             return ops.extend(total);

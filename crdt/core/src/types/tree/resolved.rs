@@ -139,7 +139,7 @@ pub(super) struct ResolvedTree {
 }
 
 /// Nodes that were detached from the tree, with their slots.
-pub(super) struct Lifted(SmallVec<[(NodeId, Slot); 1]>);
+pub(super) struct Lifted(SmallVec<(NodeId, Slot), 1>);
 
 type Siblings = RankedSet<Sibling>;
 
@@ -212,7 +212,7 @@ impl ResolvedTree {
 
     /// Detaches the nodes that are about to move, and all reverted nodes.
     pub(super) fn lift<V: DotStore>(&mut self, nodes: &mut Nodes<V>, touched: &[NodeId]) -> Lifted {
-        let mut lifted: SmallVec<[NodeId; 1]> = touched.iter().chain(self.reverted.keys()).copied().collect();
+        let mut lifted: SmallVec<NodeId, 1> = touched.iter().chain(self.reverted.keys()).copied().collect();
         lifted.lean_sort_unstable();
         lifted.dedup();
         let lifted = lifted.into_iter().map(|node| (node, self.detach(nodes, node))).collect();
@@ -277,7 +277,7 @@ impl ResolvedTree {
     }
 
     /// Attaches detached nodes, and reverts the latest move in each cycle that this would close.
-    fn attach_all<V: DotStore>(&mut self, nodes: &Nodes<V>, mut detached: SmallVec<[NodeId; 1]>) {
+    fn attach_all<V: DotStore>(&mut self, nodes: &Nodes<V>, mut detached: SmallVec<NodeId, 1>) {
         while let Some(node) = detached.pop() {
             let Some((slot, parent, order)) = self.stand(nodes, node) else { continue };
             let above = slot_of(nodes, parent);

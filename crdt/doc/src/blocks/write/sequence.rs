@@ -33,7 +33,7 @@ pub(super) struct Part {
 #[derive(Debug)]
 pub(super) struct Leaf {
     pub(super) node: usize,
-    pub(super) parts: SmallVec<[Part; 2]>,
+    pub(super) parts: SmallVec<Part, 2>,
 }
 
 impl Leaf {
@@ -157,7 +157,7 @@ fn rank_of_cell(tree: &Tree<Plan>, cell: usize, scope: &Scope<'_>) -> Option<usi
     lines.map(|line| 1 + scope.rank(line.pieces[0])).min()
 }
 
-fn parts_of(plan: &Plan, scope: &Scope<'_>) -> SmallVec<[Part; 2]> {
+fn parts_of(plan: &Plan, scope: &Scope<'_>) -> SmallVec<Part, 2> {
     let pieces = scope.pieces();
     let own = plan.row.and_then(|row| scope.line_of(row)).map_or(&[][..], |line| &line.pieces);
     let part = |piece: usize, range: Range<usize>, at: Option<usize>| {
@@ -173,7 +173,7 @@ fn parts_of(plan: &Plan, scope: &Scope<'_>) -> SmallVec<[Part; 2]> {
         }
     };
     let marked = own.first().filter(|first| pieces[**first].head.kind == Kind::Marked);
-    let mut parts: SmallVec<_> = marked
+    let mut parts: SmallVec<_, _> = marked
         .map(|first| part(*first, pieces[*first].range.start..pieces[*first].content().start, None))
         .into_iter()
         .collect();

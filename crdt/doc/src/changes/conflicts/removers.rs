@@ -21,7 +21,7 @@ struct Run {
     /// The sequence number before its first dot.
     after: u64,
     /// The events that removed it. Some of their entries may have left the log since.
-    by: SmallVec<[Dot; 1]>,
+    by: SmallVec<Dot, 1>,
 }
 
 impl Removers {
@@ -77,7 +77,7 @@ impl Removers {
     /// Adds a run that only one event has removed, unless it is empty.
     fn add_run(&mut self, after: u64, last: Dot, by: Dot) {
         if after < last.seq {
-            self.runs.insert(last, Run { after, by: SmallVec::from_buf([by]) });
+            self.runs.insert(last, Run { after, by: SmallVec::inline([by]) });
         }
     }
 

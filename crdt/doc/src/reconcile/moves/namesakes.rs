@@ -15,7 +15,7 @@ use crate::value::convert::node::Node;
 use crate::value::{Scalar, Value};
 
 /// The records of a value by their ids.
-pub(super) struct Namesakes<'v>(SortedMap<Cow<'v, Scalar>, SmallVec<[&'v Value; 1]>>);
+pub(super) struct Namesakes<'v>(SortedMap<Cow<'v, Scalar>, SmallVec<&'v Value, 1>>);
 
 /// An id that is a map or a list counts by its JSON.
 fn key_of(id: &Value) -> Cow<'_, Scalar> {

@@ -118,7 +118,7 @@ impl Nodes {
     ) -> R {
         let moves = self.get(list).moves();
         let slots_of = |element: &Dot| moves.map(|moves| moves.moved_to(*element)).unwrap_or_default();
-        let before: SmallVec<[_; 1]> = elements.iter().map(slots_of).collect();
+        let before: SmallVec<_, 1> = elements.iter().map(slots_of).collect();
         let result = change(self);
         for (element, before) in elements.iter().zip(before) {
             self.table.settle_move(list, *element, &before);
@@ -238,7 +238,7 @@ impl Nodes {
     }
 
     /// The children that go with a node. Those that were moved elsewhere are still stored in it, and stay.
-    fn children_to_end(&mut self, node: NodeIdx) -> SmallVec<[NodeIdx; 8]> {
+    fn children_to_end(&mut self, node: NodeIdx) -> SmallVec<NodeIdx, 8> {
         if self.has_dormant_trash() {
             self.rouse_in(node);
         }
@@ -265,10 +265,10 @@ impl Nodes {
     }
 
     /// The children of a node, of which none is a closed block any more.
-    fn adopt_children(&mut self, node: NodeIdx) -> SmallVec<[NodeIdx; 8]> {
+    fn adopt_children(&mut self, node: NodeIdx) -> SmallVec<NodeIdx, 8> {
         // A block first becomes its rows.
         loop {
-            let children: SmallVec<[NodeIdx; 8]> = self.get(node).child_nodes().collect();
+            let children: SmallVec<NodeIdx, 8> = self.get(node).child_nodes().collect();
             if !self.adopt_among(&children) {
                 return children;
             }

@@ -23,7 +23,7 @@ use crate::value::Scalar;
 
 /// The nodes that the events of a delta wrote to, for the index of events, which needs them in order.
 #[derive(Debug, Default)]
-pub(crate) struct WrittenNodes(SmallVec<[(Dot, NodeIdx); 8]>);
+pub(crate) struct WrittenNodes(SmallVec<(Dot, NodeIdx), 8>);
 
 impl WrittenNodes {
     #[inline]
@@ -50,7 +50,7 @@ pub(crate) struct Join<'f> {
     /// The dots that the delta's events have removed.
     removed: &'f DotRanges,
     fragment: &'f Table,
-    targets: SmallVec<[Target; 8]>,
+    targets: SmallVec<Target, 8>,
     /// What the document and the delta have seen, once a causal join has needed that.
     contexts: OnceCell<Box<(CausalContext, CausalContext)>>,
     /// Whether values are written directly where that is possible. Tests compare this with the causal join.
@@ -301,7 +301,7 @@ fn moved_by_join(list: NodeRef<'_>, incoming: &Container, ended: &DotRanges) -> 
 
 impl Nodes {
     /// The nodes that hold a value which these events wrote. This takes them out of their runs and closed blocks.
-    fn open_holders(&mut self, events: &DotRanges) -> SmallVec<[NodeIdx; 2]> {
+    fn open_holders(&mut self, events: &DotRanges) -> SmallVec<NodeIdx, 2> {
         let mut candidates = self.candidates(events);
         // A block may have other blocks inside.
         while self.adopt_among(&candidates) {

@@ -143,7 +143,7 @@ impl Nodes {
             start = self.start_of_name(parent, &key.name);
         }
 
-        let mut named: SmallVec<[NodeIdx; 4]> = SmallVec::new();
+        let mut named: SmallVec<NodeIdx, 4> = SmallVec::new();
         let mut types = Types::of(key.ty);
         for node in self.named(parent, start, &key.name) {
             named.push(node);
@@ -213,14 +213,14 @@ impl Nodes {
     fn claim_texts(&mut self, parent: NodeIdx, name: &Name) {
         let Some(texts) = self.stored_texts.as_deref() else { return };
         let Some(stored) = Stored::at(texts, self.path(parent).keys()) else { return };
-        let mut found = SmallVec::<[_; 2]>::new();
+        let mut found = SmallVec::<_, 2>::new();
         for child in stored.children_in(Bounds::Named(name)) {
             found.push((child.key().clone(), child.own()));
         }
         for (key, own) in found {
             let nests = key.ty.nests();
             let start = self.start_of_name(parent, name);
-            let named: SmallVec<[NodeIdx; 4]> = self.named(parent, start, name).collect();
+            let named: SmallVec<NodeIdx, 4> = self.named(parent, start, name).collect();
             let node = self.find_or_insert(parent, start, &named, key);
             if let Some(text) = own.and_then(|position| self.stored_texts.as_mut()?.claim(position)) {
                 *self.table.text_mut(node) = text;
@@ -279,7 +279,7 @@ impl Nodes {
         }
         if !others.is_empty() {
             let start = self.start_of_name(parent, &key.name);
-            let named: SmallVec<[NodeIdx; 4]> = self.named(parent, start, &key.name).collect();
+            let named: SmallVec<NodeIdx, 4> = self.named(parent, start, &key.name).collect();
             for other in named {
                 self.table.node_mut(other).namesakes = others;
             }

@@ -23,7 +23,7 @@ use crate::state::container::Container;
 #[derive(Debug, Default)]
 pub(crate) struct Part<'a> {
     /// Sorted by parent, and then by key.
-    entries: SmallVec<[Entry<'a>; 8]>,
+    entries: SmallVec<Entry<'a>, 8>,
     /// The wanted values of those containers that also have others.
     excerpts: Vec<Container>,
     /// The first id that no table has been given.

@@ -20,7 +20,7 @@ use crate::text::small;
 const MAX_UNINDEXED: usize = small(32, 4);
 
 /// Nodes that may hold what is searched for. They may also be vacant or free.
-pub(crate) type Candidates = SmallVec<[NodeIdx; 8]>;
+pub(crate) type Candidates = SmallVec<NodeIdx, 8>;
 
 /// The nodes that may hold the values of some events, and those that may hold their operations on texts.
 #[derive(Debug, Default)]

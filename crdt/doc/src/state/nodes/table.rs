@@ -587,7 +587,7 @@ impl Table {
             row => before.split_off(row),
         };
 
-        let mut parts: SmallVec<[(Key, Content); 3]> = SmallVec::new();
+        let mut parts: SmallVec<(Key, Content), 3> = SmallVec::new();
         if before.len() > 0 {
             parts.push((before.key(0), Content::Elements(before)));
         }

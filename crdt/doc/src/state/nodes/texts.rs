@@ -21,7 +21,7 @@ use crate::state::path::{Key, Path};
 use crate::text::{SavedHistory, Text};
 
 /// Texts with their paths, in the order of those.
-pub(crate) type TouchedTexts<'a> = SmallVec<[(Path, &'a Text); 1]>;
+pub(crate) type TouchedTexts<'a> = SmallVec<(Path, &'a Text), 1>;
 
 /// The texts of a document in which anything was ever written.
 #[derive(Clone, Copy, Debug)]
@@ -254,7 +254,7 @@ struct TextNodes<'a> {
     table: &'a Table,
     first: Option<NodeIdx>,
     /// For each level, the nodes that are still to be visited.
-    levels: SmallVec<[children::Iter<'a>; 4]>,
+    levels: SmallVec<children::Iter<'a>, 4>,
 }
 
 impl<'a> TextNodes<'a> {

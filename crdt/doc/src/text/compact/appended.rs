@@ -44,7 +44,7 @@ impl Run {
 #[derive(Clone, Debug, Default)]
 pub(in crate::text) struct Ids {
     /// In the order of the text.
-    runs: SmallVec<[Run; 1]>,
+    runs: SmallVec<Run, 1>,
     /// The index of each run by its first id. It is absent while `runs` is sorted by id, as with one author.
     by_id: Option<Box<SortedMap<Dot, u32>>>,
     len: u32,

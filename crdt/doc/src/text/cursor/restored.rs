@@ -49,8 +49,8 @@ impl Text {
     }
 
     /// A character and all copies that undos have made of it, each followed by its own copies.
-    pub(crate) fn with_copies(&self, dot: Dot) -> SmallVec<[Dot; 2]> {
-        let (mut all, mut pending) = (SmallVec::new(), SmallVec::<[Dot; 2]>::from_slice(&[dot]));
+    pub(crate) fn with_copies(&self, dot: Dot) -> SmallVec<Dot, 2> {
+        let (mut all, mut pending) = (SmallVec::new(), SmallVec::<Dot, 2>::inline([dot]));
         // A copy is inserted after its original was deleted, so this terminates.
         while let Some(dot) = pending.pop() {
             all.push(dot);
@@ -66,7 +66,7 @@ impl Text {
         dot: Dot,
         place_of: &dyn Fn(Dot) -> Option<(usize, bool)>,
     ) -> Option<(usize, bool)> {
-        let (mut deleted, mut pending) = (Vec::new(), SmallVec::<[Dot; 2]>::from_slice(&[dot]));
+        let (mut deleted, mut pending) = (Vec::new(), SmallVec::<Dot, 2>::inline([dot]));
         while let Some(dot) = pending.pop() {
             let (pos, visible) = place_of(dot)?;
             if visible {

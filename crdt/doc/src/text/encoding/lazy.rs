@@ -142,7 +142,7 @@ pub(in crate::text) struct LazyText {
 enum Undecoded {
     /// Two [`Compressed`] sections as they are in the file: the operations and the deleted text, or in a shallow
     /// file the order of all characters and the operations.
-    Sections(SmallVec<[u8; 16]>, Arc<TextSource>),
+    Sections(SmallVec<u8, 16>, Arc<TextSource>),
     /// The past in a compact file, and the present once it has been needed.
     Apart(Box<Past>, OnceLock<Option<Box<Present>>>),
 }
@@ -179,7 +179,7 @@ impl LazyText {
         let mut end = r.clone();
         Compressed::skip(&mut end)?;
         Compressed::skip(&mut end)?;
-        let sections = SmallVec::from_slice(r.raw(end.position() - r.position())?);
+        let sections = SmallVec::from(r.raw(end.position() - r.position())?);
         Ok(LazyText::new(visible, Undecoded::Sections(sections, Arc::clone(source))))
     }
 

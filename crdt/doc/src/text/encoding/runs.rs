@@ -268,7 +268,7 @@ impl FenwickTree {
         let mut at = place + 1;
         while let Some(sum) = self.0.get_mut(at) {
             *sum = sum.wrapping_add(n);
-            at += at & at.wrapping_neg();
+            at += at.isolate_lowest_one();
         }
     }
 
@@ -276,7 +276,7 @@ impl FenwickTree {
         let (mut at, mut sum) = (place, 0);
         while at > 0 {
             sum += self.0.get(at).copied().unwrap_or_default();
-            at -= at & at.wrapping_neg();
+            at -= at.isolate_lowest_one();
         }
         sum
     }

@@ -48,7 +48,7 @@ impl Ancestors {
 
     /// The insertion of a character; `None` if it is forgotten.
     pub(in crate::text) fn node(&mut self, core: &Core, id: Id) -> Option<u32> {
-        let (mut above, mut below) = (None, SmallVec::<[u32; 16]>::new());
+        let (mut above, mut below) = (None, SmallVec::<u32, 16>::new());
         let mut next = Some(id);
         while let Some((at, first)) = next.and_then(|id| core.log.insertion(id)) {
             let new = self.nodes.len() as u32;

@@ -17,7 +17,7 @@ pub(crate) enum Op<'a> {
 }
 
 /// Operations on one text, by replica and number; a keystroke is one.
-pub(crate) type Ops<'a> = SmallVec<[(Dot, Op<'a>); 1]>;
+pub(crate) type Ops<'a> = SmallVec<(Dot, Op<'a>), 1>;
 
 impl<'a> Op<'a> {
     pub(crate) fn len(&self) -> u64 {

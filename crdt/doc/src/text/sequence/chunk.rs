@@ -247,9 +247,9 @@ impl Chunk {
             return self.replace(spot.run..spot.run, runs);
         }
         let cut = self.runs[spot.run];
-        let mut all: SmallVec<[Run; 3]> = SmallVec::new();
+        let mut all: SmallVec<Run, 3> = SmallVec::new();
         all.push(cut.part(0, spot.offset));
-        all.extend_from_slice(runs);
+        all.extend_from_slice_copy(runs);
         all.push(cut.part(spot.offset, cut.len()));
         self.replace(spot.run..spot.run + 1, &all);
     }

@@ -11,8 +11,8 @@ const MAX_PAGE: usize = small(63, 3);
 #[derive(Clone, Debug, Default)]
 struct Page {
     /// The first number of each range, which ends before the next one.
-    starts: SmallVec<[u64; 2]>,
-    chunks: SmallVec<[u32; 4]>,
+    starts: SmallVec<u64, 2>,
+    chunks: SmallVec<u32, 4>,
 }
 
 /// For each number of one replica's characters, the chunk that contains it. Neighbouring numbers in one chunk share
@@ -20,7 +20,7 @@ struct Page {
 #[derive(Clone, Debug, Default)]
 pub(in crate::text) struct IdIndex {
     /// The first start of each page.
-    firsts: SmallVec<[u64; 2]>,
+    firsts: SmallVec<u64, 2>,
     pages: Vec<Page>,
     /// The last number that is in any chunk.
     last: u64,

@@ -32,7 +32,7 @@ impl Text {
     /// Characters in order, deleted or not, each with the number of visible ones before it, and whether it is
     /// visible; those that are not in this text are left out. `O(log n)` for each, plus sorting.
     pub(crate) fn in_order(&self, dots: impl Iterator<Item = Dot>) -> Vec<(Dot, usize, bool)> {
-        let dots: SmallVec<[Dot; 8]> = dots.collect();
+        let dots: SmallVec<Dot, 8> = dots.collect();
         let dots = dots.iter().copied();
         let text = self.for_characters(dots.clone().map(Span::from));
         if let Some(compact) = text.compact() {

@@ -211,7 +211,7 @@ impl<'a> Link<'a> {
     pub(super) fn admit(&mut self, author: Author, standing: Standing, learn: impl FnOnce(&mut Directory)) {
         let Link { driver, neighbour, origin, .. } = *self;
         // The other side has seen this daemon's token only if this one has dialed it.
-        let standing = Some(standing).filter(|_| neighbour.is_dialed());
+        let standing = neighbour.is_dialed().then_some(standing);
         driver.change(|mesh| {
             mesh.handle_link_up(neighbour.link(), Some(neighbour.peer().address.clone()), origin);
             if let Some(standing) = &standing {

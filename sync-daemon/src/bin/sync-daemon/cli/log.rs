@@ -153,7 +153,7 @@ impl Log {
             LogFormat::Json => output::escape_json(&line),
         };
         let reserve = |queued: usize| (queued < MAX_QUEUED).then_some(queued + line.len());
-        if self.counts.queued_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).is_ok() {
+        if self.counts.queued_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, reserve).is_ok() {
             let _ = self.queue.send(Entry::Line(line));
         } else {
             self.counts.dropped.fetch_add(1, Ordering::Relaxed);

@@ -2,12 +2,10 @@
 //!
 //! A B-tree with a damaged page cannot be mended in place: it may hide intact rows, and writing to it can spread the damage.
 
-use std::ops::RangeBounds;
-
 use crdt::VersionVector;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
-use redb::{Database, Key, ReadTransaction, ReadableDatabase, Value};
+use redb::{Database, Key, KeyRange, ReadTransaction, ReadableDatabase, Value};
 
 use super::quarantine::{self, QUARANTINE, Report, SET_ASIDE, UNKNOWN};
 use crate::embedded::feed::rows::{CHANGED, CHANGES};
@@ -123,11 +121,11 @@ impl Target<'_> {
     }
 
     /// Copies ranges of a table as far as each can be read. This reaches rows that a scan misses between two damaged pages.
-    fn copy_ranges<'k, K: Key + 'static, V: Value + 'static>(
+    fn copy_ranges<K: Key + 'static, V: Value + 'static>(
         &self,
         old: &ReadTransaction,
         table: &Definition<K, V>,
-        ranges: impl Iterator<Item = impl RangeBounds<K::SelfType<'k>> + 'k>,
+        ranges: impl Iterator<Item = impl KeyRange<K>>,
     ) -> Result<(), Error> {
         self.fill(table, |batch| {
             for range in ranges {

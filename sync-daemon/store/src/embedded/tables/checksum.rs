@@ -4,10 +4,9 @@
 //! under another key or in another table therefore fails the check too.
 
 use std::marker::PhantomData;
-use std::ops::RangeBounds;
 
 use redb::{
-    AccessGuard, Key, ReadOnlyTable, ReadTransaction, ReadableTable, Table, TableDefinition, Value,
+    AccessGuard, Key, KeyRange, ReadOnlyTable, ReadTransaction, ReadableTable, Table, TableDefinition, Value,
     WriteTransaction,
 };
 
@@ -136,15 +135,8 @@ impl<K: Key + 'static, V: Value + 'static, T: ReadableTable<K, Bytes>> Checked<T
         self.table.get(&key)?.map(|stored| verified::<K, V>(self.name, &key, stored)).transpose()
     }
 
-    pub(in crate::embedded) fn range<'k>(
-        &self,
-        range: impl RangeBounds<K::SelfType<'k>> + 'k,
-    ) -> Result<Rows<'_, K, V>, Error> {
-        Ok(Checked {
-            table: self.table.range::<K::SelfType<'k>>(range)?,
-            name: self.name,
-            types: PhantomData,
-        })
+    pub(in crate::embedded) fn range(&self, range: impl KeyRange<K>) -> Result<Rows<'_, K, V>, Error> {
+        Ok(Checked { table: self.table.range(range)?, name: self.name, types: PhantomData })
     }
 
     pub(in crate::embedded) fn iter(&self) -> Result<Rows<'_, K, V>, Error> {
@@ -187,11 +179,8 @@ impl<K: Key + 'static, V: Value + 'static> Writable<'_, K, V> {
         Ok(())
     }
 
-    pub(in crate::embedded) fn remove_range<'k>(
-        &mut self,
-        range: impl RangeBounds<K::SelfType<'k>> + 'k,
-    ) -> Result<(), Error> {
-        Ok(self.table.retain_in::<K::SelfType<'k>, _>(range, |_, _| false)?)
+    pub(in crate::embedded) fn remove_range(&mut self, range: impl KeyRange<K>) -> Result<(), Error> {
+        Ok(self.table.retain_in(range, |_, _| false)?)
     }
 
     pub(in crate::embedded) fn clear(&mut self) -> Result<(), Error> {

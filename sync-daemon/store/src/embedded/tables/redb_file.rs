@@ -55,39 +55,39 @@ impl Backend {
         Ok(view)
     }
 
-    fn change(&self, change: Change) -> io::Result<()> {
-        self.state.journal().change(&self.file, change, |fault| self.state.report_fault(fault))
+    fn change(&self, change: Change) -> Result<(), BackendError> {
+        Ok(self.state.journal().change(&self.file, change, |fault| self.state.report_fault(fault))?)
     }
 }
 
 impl StorageBackend for Backend {
-    fn len(&self) -> io::Result<u64> {
-        self.file.len()
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.file.len()?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         match self.file.read(offset, out) {
             // redb holds nothing here that could be left half done, and does not cache the page.
             Err(error) if READING.get() => resume_unwind(Box::new(error)),
-            read => read,
+            read => Ok(read?),
         }
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.change(Change::SetLen(len))
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.change(Change::Sync)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.change(Change::Write(offset, data.to_vec()))?;
         let many = self.file.unsynced_bytes() > UNSYNCED_BYTES && !self.state.journal().is_behind();
         if many { self.sync_data() } else { Ok(()) }
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.disk().close()
     }
 

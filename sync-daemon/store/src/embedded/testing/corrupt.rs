@@ -91,7 +91,7 @@ fn table_of(disk: &Disk, version: &[u8], delta: &[u8]) -> Result<(), Error> {
 
 fn fill_log(disk: &Disk, half: &str, records: &[u8]) {
     let fill = |log: Opened| log.set_len(records.len() as u64).and_then(|()| log.write(0, records));
-    let filled = disk.open(half).and_then(fill);
+    let filled = disk.open(half).and_then(|log| Ok(fill(log)?));
     assert!(filled.is_ok(), "a disk without faults");
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use crate::embedded::files::{Directory, TABLES};
 use pages::Bytes;
@@ -312,21 +312,21 @@ impl Opened {
 }
 
 impl StorageBackend for Opened {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.disk.image().files[self.file].now.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let image = self.disk.image();
         let bytes = &image.files[self.file].now;
         if bytes.len() < offset as usize + out.len() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(BackendError::Io(io::ErrorKind::UnexpectedEof.into()));
         }
         bytes.read(offset as usize, out);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.let_others_work();
         let mut image = self.disk.image();
         image.burn()?;
@@ -339,12 +339,12 @@ impl StorageBackend for Opened {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.let_others_work();
         let mut image = self.disk.image();
         image.burn()?;
         if image.refuses_syncs {
-            return Err(io::ErrorKind::StorageFull.into());
+            return Err(BackendError::Io(io::ErrorKind::StorageFull.into()));
         }
         if !image.lies {
             let file = &image.files[self.file];
@@ -360,12 +360,12 @@ impl StorageBackend for Opened {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.let_others_work();
         let mut image = self.disk.image();
         let (at, end) = (offset as usize, offset as usize + data.len());
         if image.files[self.file].now.len() < end {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(BackendError::Io(io::ErrorKind::UnexpectedEof.into()));
         }
         let room = image.take_room();
         let data = if room.is_ok() { data } else { &data[..data.len() / 2] };
@@ -373,6 +373,6 @@ impl StorageBackend for Opened {
         image.files[self.file].pending.push(Pending::Write(at, data.to_vec()));
         image.burn()?;
         image.files[self.file].now.write(at, data);
-        room
+        Ok(room?)
     }
 }

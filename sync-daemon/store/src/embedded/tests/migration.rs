@@ -2,7 +2,7 @@
 
 use crdt::doc::AnyDoc;
 use crdt::{Delta, Replicated};
-use redb::{ReadableDatabase, TableDefinition};
+use redb::{ReadableDatabase, ReadableTable, TableDefinition};
 
 use super::maintenance::Stepped;
 use super::{id, read, record};
@@ -285,7 +285,7 @@ async fn deltas_accepted_by_earlier_releases_still_load() {
         doc.transact(0, |tx| tx.text(name).delete(0..1));
     }
     let mut whole = docs[2].delta_since(&nothing);
-    for deleted in [b'X', b'Y'] {
+    for deleted in *b"XY" {
         let mut w = crdt::codec::Writer::new();
         w.u64(64 << 20);
         w.bytes(&[0; 66_000]);

@@ -157,7 +157,8 @@ impl Editor {
             return;
         }
         let node = self.dice.pick(&shown);
-        let parent = Some(self.dice.pick(&shown)).filter(|_| !self.dice.one_in(3));
+        let picked = self.dice.pick(&shown);
+        let parent = (!self.dice.one_in(3)).then_some(picked);
         match self.dice.below(12) {
             0..=2 => _ = tree.create(parent, position),
             3..=5 => _ = tree.move_to(node, parent, position),
