@@ -124,6 +124,10 @@ def module_filters(release: str, later: list[str], tree: Path, folder: str) -> l
 
 def rust_suites(release: str, later: list[str], tree: Path) -> list[Suite]:
     overlay(release, tree, [f"{crate}/tests/" for crate in TESTED_CRATES])
+    # These tests look for the examples beside the folder of their own program, where Cargo does not put it any more.
+    apps = tree / "sync-daemon/tests/daemon/apps.rs"
+    beside_daemon = 'Path::new(env!("CARGO_BIN_EXE_sync-daemon")).with_file_name('
+    apps.write_text(apps.read_text().replace("tests.parent().unwrap().with_file_name(", beside_daemon))
     suites = []
     for crate in TESTED_CRATES:
         for main in sorted((tree / crate).glob("tests/*/main.rs")):

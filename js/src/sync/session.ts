@@ -232,8 +232,8 @@ export class Session {
   }
 
   /** The next message for the socket. */
-  transmit(now: number): Uint8Array | undefined {
-    const message = this.raw.transmit(now)
+  transmit(now: number): Uint8Array<ArrayBuffer> | undefined {
+    const message = this.raw.transmit(now) as Uint8Array<ArrayBuffer> | undefined
     // Documents are loaded in order to be sent. If they were released any earlier, they would be loaded again without end.
     if (message === undefined) this.#hosted.trim()
     return message

@@ -14,8 +14,7 @@ use crate::support::{PATIENCE, Process, client, free_address, within};
 
 /// The path of an example, which `cargo test` builds with the tests.
 fn example(name: &str) -> PathBuf {
-    let tests = std::env::current_exe().unwrap();
-    let path = tests.parent().unwrap().with_file_name("examples").join(name);
+    let path = Path::new(env!("CARGO_BIN_EXE_sync-daemon")).with_file_name("examples").join(name);
     assert!(path.exists(), "build it first: cargo build -p sync-daemon --example {name}");
     path
 }
