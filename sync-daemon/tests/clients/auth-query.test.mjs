@@ -51,7 +51,7 @@ describe('the query of a client', { concurrency: 3 }, () => {
   })
 
   test("decides between editors with the same token, as in the manual's example", async t => {
-    const manual = readFileSync(new URL('../../../docs/clients/connecting.md', import.meta.url), 'utf8')
+    const manual = readFileSync(new URL('../../../docs/clients/production.md', import.meta.url), 'utf8')
     const [code] = /^function syncAuth.*?^}/ms.exec(manual)
     const { daemon } = await start(t, new Function('userOf', `return ${code}`)(() => 'ada'))
     for (const query of ['editorVersion=2', 'editorVersion=3']) {
