@@ -33,3 +33,30 @@ describe('first examples', { concurrency: 3, skip: skipWithout(['bash', 'openssl
     })
   }
 })
+
+test('daemons/sites.md sets up three sites with TLS, and shuts one out', { skip: skipWithout(['bash', 'openssl']) }, async t => {
+  const page = readFileSync(new URL('../../../docs/daemons/sites.md', import.meta.url), 'utf8')
+  const [, prepare, run, check, shutOut] = page.match(/(?<=^```sh\n).*?(?=^```$)/gms)
+  // A port of this machine stands in for each host.
+  const start = (name, port) => {
+    const command = run.trim().replace('--name shop-1', `--name ${name}`).replace('0.0.0.0:7420', `127.0.0.1:${port}`)
+      .replace('shop-1.example:7420', `localhost:${port}`)
+    return `(cd ${name} && SYNC_DATA_DIR=data exec ${name === 'hub' ? command.replace(/--peer \S+/, '') : command}) &`
+  }
+  const script = await withFreePorts([
+    prepare.replace('$name.example', 'localhost'),
+    ...['hub', 'shop-1', 'shop-2', 'shop-3'].map((name, index) => start(name, 7420 + index)),
+    check.replace('sync-daemon status --cluster', "until $& 2>&1 | grep '^CONVERGED: 4'; do sleep 1; done"),
+    shutOut,
+    'sync-daemon put notes/late title=secret --disks 3',
+    'until sync-daemon status --cluster; do sleep 1; done',
+    '#> CONVERGED: 3 daemons…',
+    'sync-daemon get notes/late --to wss://localhost:7423',
+    '#> error: …no such document…',
+    'kill $(jobs -p); wait',
+  ].join('\n').replaceAll('hub.example', 'localhost'))
+
+  const shell = new Shell(t, script)
+  await until('the example ends', () => shell.hasEnded).catch(() => assert.fail(`the example hangs:\n${shell.output}`))
+  assert.match(shell.output, patternOf(promisedLines(script)))
+})
