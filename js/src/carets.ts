@@ -108,7 +108,7 @@ export function selectionStyle({ color }: Pick<RemoteSelection, 'color'>): strin
 /** A caret with a label, which takes no space in its line. It needs no style sheet. */
 export function caretElement(
   { name, color }: Pick<RemoteSelection, 'name' | 'color'>,
-  owner: Document = document,
+  owner = document,
 ): HTMLElement {
   const label = owner.createElement('span')
   label.className = 'crdt-caret-label'

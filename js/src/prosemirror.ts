@@ -60,10 +60,10 @@ function historyCommand(command: 'undo' | 'redo'): Command {
 }
 
 /** Reverts the last edit that was made in this editor, and leaves those of others. */
-export const undo: Command = historyCommand('undo')
+export const undo = historyCommand('undo')
 
 /** Makes the last edit again that `undo` has reverted. */
-export const redo: Command = historyCommand('redo')
+export const redo = historyCommand('redo')
 
 function commandForKey(event: KeyboardEvent): Command | undefined {
   const isApple = /Mac|iPhone|iPad/.test(navigator.userAgent)

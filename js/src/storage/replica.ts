@@ -198,7 +198,7 @@ export class Replica {
   }
 
   /** The whole document as a delta that loads lazily, if it is large and all new to `version`. No daemon takes it. */
-  inBlocks(version: Spans = noSpans()): Uint8Array | undefined {
+  inBlocks(version = noSpans()): Uint8Array | undefined {
     return inBlocks(this.engine.raw, version)
   }
 

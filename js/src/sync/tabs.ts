@@ -35,7 +35,7 @@ export class Tabs<Facts, Messages> {
   readonly #own = new Map<string, Fact>()
   readonly #others = new Map<string, { facts: Map<string, Fact>; silentTicks: number }>()
   readonly #factListeners = new Listeners<{ kind: keyof Facts; name: string }>()
-  readonly #messageListeners = new Map<string, Listeners<never>>()
+  readonly #messageListeners = new Map<string, Listeners<unknown>>()
   readonly #flushSoon = coalesce(this.flush.bind(this))
   #unsentFacts = new Map<string, Fact>()
   #unsentMessages: Envelope['messages'] = []
@@ -89,11 +89,11 @@ export class Tabs<Facts, Messages> {
     type: Type,
     listener: (message: Messages[Type]) => void,
   ): Unsubscribe {
-    const listeners = this.#messageListeners.get(type) ?? new Listeners<never>()
+    const listeners = this.#messageListeners.get(type) ?? new Listeners<unknown>()
     this.#messageListeners.set(type, listeners)
     return listeners.add((message) => {
       try {
-        listener(message)
+        listener(message as Messages[Type])
       } catch {
         // The message is not from this package, or its delta is invalid. The document is unchanged.
       }
@@ -175,7 +175,7 @@ export class Tabs<Facts, Messages> {
     const other = { facts: this.#others.get(from)?.facts ?? new Map<string, Fact>(), silentTicks: 0 }
     this.#others.set(from, other)
     // A fact such as "caught up" may be about what the messages bring.
-    for (const [kind, message] of messages) this.#messageListeners.get(kind)?.emit(message as never)
+    for (const [kind, message] of messages) this.#messageListeners.get(kind)?.emit(message)
     if (type !== 'update') this.#withdraw(other.facts, new Set(facts.map(keyOf)))
     for (const fact of facts) this.#record(other.facts, fact)
     if (type === 'goodbye') this.#remove(from)
