@@ -105,6 +105,18 @@ test('the form follows the other user until it has changes, and saves only those
   for (const page of [ada, bob]) await eventually(() => fields(page), ['Pack', 'Bob'])
 })
 
+test('the form says so if its card is gone, and keeps what was typed', async t => {
+  const [ada, bob] = await run(t, 'Cards')
+  await click(ada, 'Add')
+  await click(bob, 'New card')
+  await bob.getByPlaceholder('Owner').fill('Bob')
+  await click(ada, 'Undo')
+  await eventually(() => bob.getByRole('button', { name: 'New card' }).count(), 0)
+  await click(bob, 'Save')
+  await eventually(() => bob.getByText('was deleted').count(), 1)
+  assert.equal(await bob.getByPlaceholder('Owner').inputValue(), 'Bob')
+})
+
 test('an attached file becomes a link for the other user', async t => {
   const [ada, bob] = await run(t, 'Ticket')
   await ada.locator('input').setInputFiles({ name: 'seat.txt', mimeType: 'text/plain', buffer: Buffer.from('12A') })

@@ -9,8 +9,8 @@ use super::schedule::Kind;
 use super::story::Counterexample;
 
 /// The caveat for a type without a specification.
-pub(super) const ONLY_CONVERGENCE: &str =
-    "only convergence was checked: without a specification, replicas may agree on a wrong value";
+pub(super) const ONLY_CONVERGENCE: &str = "only convergence was checked, with any invariant of the type: \
+     without a specification, replicas may agree on a wrong value";
 
 /// How often each kind of step was run, and each law was checked.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]

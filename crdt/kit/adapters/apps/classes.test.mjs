@@ -159,6 +159,13 @@ test('a Doc is declared, and takes a shape, a schema or a function', () => {
   }
 })
 
+test('the view of a Doc has the defaults of its schema', () => {
+  const { schema: s } = crdt
+  const shape = s.declared(s.object({ rooms: s.list(s.object({ id: s.number(), seats: s.number(2) })) }))
+  const app = new (appWith({ initial: { rooms: [{ id: 1 }] }, shape }, {}, docApp(crdt)))(0)
+  assert.deepEqual(app.view(), { rooms: [{ id: 1, seats: 2 }] })
+})
+
 describe('a mistake gets a clear error', () => {
   const Notes = appWith({})
   const mistakes = [

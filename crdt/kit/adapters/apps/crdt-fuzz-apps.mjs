@@ -623,7 +623,8 @@ function docDriver(crdt, settings) {
     const history = settings.undo ? new crdt.UndoManager(doc, { origins: [ACTION] }) : undefined
     return {
       doc: () => doc,
-      content: () => doc.toJSON(),
+      // An app reads through its schema, which fills in the defaults that are not stored.
+      content: () => (isPlainObject(shape) ? doc : doc.as(shape)).toJSON(),
       change(edits, origin) {
         history?.stopCapturing()
         doc.transact(edits, { origin })

@@ -13,8 +13,8 @@ use super::write::{Destination, WriteArgs};
   sync-daemon put notes/a title=hello
   sync-daemon put notes/a form/name=Ada form/age=36
   sync-daemon put --disks majority notes/a title=hello
-  sync-daemon put notes/a --file note.json --text /body
-  echo '{"title": "hello"}' | sync-daemon put notes/a --merge --file -
+  sync-daemon put notes/a --declared --file note.json --text /body
+  echo '{"title": "hello"}' | sync-daemon put notes/a --declared --merge --file -
 
 With --file, the document gets the content of the file, and loses the keys that the file lacks. Only the
 differences are written, so they merge with concurrent edits. This also works for automerge documents, and
