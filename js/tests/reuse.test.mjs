@@ -1,7 +1,8 @@
 // A deletion covers one document, its name can be reused, and deleted text can be erased.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { Backend, bytesIn, eventually, namesOf, newDirectory, openDoc, openNotes, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { Backend, bytesIn, eventually, filesIn, namesOf, newDirectory, openDoc, openNotes, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
 import { Daemon, daemonWithKeys } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
@@ -173,6 +174,25 @@ test('collected text leaves the store for good, and a late edit inside it still 
   await doc.close()
   assert.ok(bytesIn(directory) < 10_000)
   assert.ok((await openDoc(t, { server, directory })).save().length < 1000)
+})
+
+// A record that another copy finished during the collection kept the erased text in the store.
+test('collected text leaves the store even if a record with it is written late', async t => {
+  const directory = newDirectory(t)
+  const doc = await openDoc(t, { directory })
+  doc.text('body').insert(0, randomBytes(30_000).toString('base64'))
+  await doc.whenStored()
+  const records = filesIn(directory).filter(path => path.endsWith('.record')).map(path => [path, readFileSync(path)])
+  doc.text('body').delete(1, 39_999)
+  await doc.collectGarbage()
+  await doc.close()
+  for (const [path, bytes] of records) writeFileSync(path, bytes)
+  assert.ok(bytesIn(directory) > 30_000)
+
+  const again = await openDoc(t, { directory })
+  assert.equal(again.text('body').length, 1)
+  await again.close()
+  assert.ok(bytesIn(directory) < 10_000)
 })
 
 test('a daemon that refuses a deletion gets nothing of the next document', async t => {

@@ -1,3 +1,4 @@
+import { fromBase64 } from '../base64.js'
 import { isEqual } from '../equal.js'
 import { covers, joinSpans, spansOf } from '../generated/bindings.js'
 import { noSpans, type Replica, type Spans } from './replica.js'
@@ -42,6 +43,8 @@ export interface Place {
 interface Known {
   spans: Spans | undefined
   weight: number
+  /** The collection of garbage that its writer had made or heard of, if the record says so. */
+  collected: string | undefined
   /** Its bytes, for as long as its delta waits for earlier ones. */
   waiting?: Uint8Array | undefined
 }
@@ -73,8 +76,8 @@ export class Log {
   /** What the last compaction has left, so that one that fails or cannot remove much is not repeated after every edit. */
   #left = { weight: 0, records: 0 }
   #hasReviewedSetAside = false
-  /** Whether loading was slow, because there were many records or one has the blocks of an earlier release. */
-  #wasSlow = false
+  /** Whether a read has found many records, one with the blocks of an earlier release, or one with collected text. */
+  #isCompactionDue = false
 
   /** `onLoss` is called when records turn out to be gone or damaged. */
   constructor(name: string, place: Place, replica: Replica, onLoss: (error: StatusError) => void) {
@@ -99,7 +102,7 @@ export class Log {
   get needsCompaction(): boolean {
     const { largest, others } = this.#weigh()
     return (
-      this.#wasSlow ||
+      this.#isCompactionDue ||
       others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) ||
       this.#records.size - this.#left.records > MAX_NEW_RECORDS
     )
@@ -113,7 +116,7 @@ export class Log {
     const listing = listSetAside(partition, this.#name)
     listing.catch(() => undefined)
     await this.#readRecords()
-    this.#wasSlow ||= this.#records.size > MAX_RECORDS_AT_START
+    this.#isCompactionDue ||= this.#records.size > MAX_RECORDS_AT_START
     const setAside = await listing
     const added = await restoreSetAside(partition, this.#name, setAside)
     this.#hasReviewedSetAside = true
@@ -145,6 +148,7 @@ export class Log {
     }
     this.#version = joinSpans(this.#spans())
     if (this.#records.size === 0) this.#note = {}
+    this.#isCompactionDue ||= this.#hasCollectedText()
     if (!covers(this.#version, before)) {
       this.#onLoss({
         code: 'storage-cleared',
@@ -166,6 +170,8 @@ export class Log {
   /** Writes what the store lacks, if anything. Returns false if the store has to be read, because records may be gone. */
   async append(outbox: readonly Uint8Array[]): Promise<boolean> {
     if (this.isComplete && outbox.length === 0) return true
+    // A record that names a collection must not have the collected text.
+    if (this.#note.collected !== this.#replica.note.collected) this.#replica.eraseCollected()
     return this.#write(this.#recordAfter(this.#version, outbox), [])
   }
 
@@ -187,7 +193,7 @@ export class Log {
 
   /** Replaces the records by one. Those stay whose edits the replica lacks: they wait for earlier edits, which a daemon may have. */
   async compact(snapshot = this.#snapshot()): Promise<void> {
-    this.#wasSlow = false
+    this.#isCompactionDue = false
     const version = this.#replica.version
     const replaces = [...this.#records]
       .filter(([, { spans }]) => spans === undefined || covers(version, spans))
@@ -310,6 +316,16 @@ export class Log {
     }
   }
 
+  /** A collection cannot remove a record that another copy is still writing, so such a record turns up afterwards. */
+  #hasCollectedText(): boolean {
+    const latest = this.#note.collected
+    if (latest === undefined) return false
+    const version = fromBase64(latest)
+    return [...this.#records.values()].some(
+      ({ spans, collected }) => spans !== undefined && collected !== latest && covers(version, spans),
+    )
+  }
+
   #weigh(): { largest: number; others: number } {
     let [total, largest] = [0, 0]
     for (const { weight } of this.#records.values()) {
@@ -324,11 +340,12 @@ export class Log {
     try {
       const record = decodeRecord(bytes)
       const isApplied = this.#replica.load(record)
-      if (record.isInBlocks && !isCompactRecord(bytes)) this.#wasSlow = true
+      if (record.isInBlocks && !isCompactRecord(bytes)) this.#isCompactionDue = true
       this.#note = joinNotes(this.#note, record.note ?? {})
       this.#records.set(key, {
         spans: record.delta && spansOf(record.delta),
         weight: bytes.length + RECORD_WEIGHT,
+        collected: record.note?.collected,
         waiting: isApplied ? undefined : bytes,
       })
       return undefined
@@ -384,7 +401,11 @@ export class Log {
     for (const old of removed) this.#records.delete(old)
     this.#outdated = this.#outdated.filter((old) => !removed.has(old))
     if (epoch === this.#epoch) {
-      this.#records.set(key, { spans, weight: value.length + RECORD_WEIGHT })
+      this.#records.set(key, {
+        spans,
+        weight: value.length + RECORD_WEIGHT,
+        collected: record.note?.collected,
+      })
       this.#note = joinNotes(this.#note, record.note ?? {})
       if (spans !== undefined) this.#version = joinSpans([this.#version, spans])
     } else this.#outdated.push(key)
