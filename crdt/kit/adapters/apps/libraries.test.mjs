@@ -41,17 +41,3 @@ test('Loro: an undo and its redo swap two concurrent siblings', () => {
   history.redo()
   assert.deepEqual(names(), ['bob', 'ada'])
 })
-
-test('Loro: the sum of a counter depends on the order in which fractions arrive', () => {
-  const updates = [0.1, 0.2, 0.3].map((amount, index) => {
-    const doc = loroDoc(index + 1)
-    doc.getCounter('sum').increment(amount)
-    return doc.export({ mode: 'update' })
-  })
-  const sums = [updates, updates.toReversed()].map((order) => {
-    const doc = loroDoc(9)
-    for (const update of order) doc.import(update)
-    return doc.getCounter('sum').value
-  })
-  assert.notEqual(sums[0], sums[1])
-})

@@ -1,6 +1,5 @@
 // Types into a plain workspace or a vault. It is a process of its own, so that its processor time is that of one client.
 
-import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { publishSelection } from '../../../dist/carets.js'
@@ -49,9 +48,9 @@ async function type(count: number): Promise<void> {
 if (hasCaret) doc.presence.update({ user: { name: 'Ada Lovelace', color: '#1971c2' } })
 await type(WARM_UP_KEYS)
 process.send?.('ready')
-await once(process, 'message')
+await new Promise((resolve) => process.once('message', resolve))
 const start = cpuTime()
 await type(keys)
 process.send?.({ cpuMs: cpuTime() - start, text: text.toString() } satisfies Typed)
-await once(process, 'disconnect')
+await new Promise((resolve) => process.once('disconnect', resolve))
 process.exit()
