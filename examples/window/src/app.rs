@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use eframe::egui::{
-    Align, Button, CentralPanel, Context, Frame, Id, Key, Label, Layout, Modifiers, ScrollArea, TextEdit,
-    TopBottomPanel, Ui, ViewportCommand,
+    Align, Button, CentralPanel, Context, Frame, Id, Key, Label, Layout, Modifiers, Panel, ScrollArea,
+    TextEdit, Ui, ViewportCommand,
 };
 use sync_daemon_client::{Client, Handle, HandleError, Listener};
 
@@ -28,18 +28,18 @@ pub struct App {
 }
 
 impl eframe::App for App {
-    fn update(&mut self, ctx: &Context, _: &mut eframe::Frame) {
-        self.take_shortcuts(ctx);
-        TopBottomPanel::top("tools").show(ctx, |ui| self.show_tools(ui));
-        TopBottomPanel::bottom("status").show(ctx, |ui| self.show_status(ui));
-        TopBottomPanel::bottom("notes").exact_height(170.0).show(ctx, |ui| self.show_notes(ui));
-        CentralPanel::default().show(ctx, |ui| self.show_columns(ui));
+    fn ui(&mut self, ui: &mut Ui, _: &mut eframe::Frame) {
+        self.take_shortcuts(ui.ctx());
+        Panel::top("tools").show(ui, |ui| self.show_tools(ui));
+        Panel::bottom("status").show(ui, |ui| self.show_status(ui));
+        Panel::bottom("notes").exact_size(170.0).show(ui, |ui| self.show_notes(ui));
+        CentralPanel::default().show(ui, |ui| self.show_columns(ui));
 
         // The commands run last, so that an undo includes what was typed in the same frame.
         for command in std::mem::take(&mut self.commands) {
             let result = command.run(&self.handle);
             self.report(result);
-            ctx.request_repaint();
+            ui.ctx().request_repaint();
         }
     }
 }
@@ -59,7 +59,7 @@ impl App {
         Ok(App {
             client,
             handle,
-            notes: TextBox::new(Id::new("shared notes"), field),
+            notes: TextBox::new(Id::unique("shared notes"), field),
             people: People::new(user),
             title: String::new(),
             commands: Vec::new(),

@@ -38,14 +38,15 @@ impl TextBox {
         let edit = TextEdit::multiline(&mut text).id(self.id).margin(8);
         let output = edit.desired_width(f32::INFINITY).min_size(ui.available_size()).show(ui);
 
-        self.follow_input_method(ui, output.response.has_focus());
+        self.follow_input_method(ui, &output);
         let written = self.write(&text, &output);
         (output, written.and(taken))
     }
 
     /// Brings in the edits of others and those of undo, and keeps the selection with its characters.
     fn take_changes(&mut self, ui: &Ui) -> Result<(), HandleError> {
-        // egui remembers where a composition has begun, and drops the word if that place moves. The changes can wait.
+        // egui keeps the unfinished word selected and replaces it at each key, along with what others have typed into it.
+        // The changes can wait.
         if self.is_composing {
             return Ok(());
         }
@@ -68,9 +69,12 @@ impl TextBox {
 
     /// Tells the field what the user has typed and selected in this frame.
     fn write(&mut self, text: &str, output: &TextEditOutput) -> Result<(), HandleError> {
-        // There is a range only while the box has the keyboard.
-        let Some(range) = output.cursor_range else { return Ok(()) };
-        let selection = Selection { anchor: range.secondary.index, head: range.primary.index };
+        if !output.response.has_focus() && !output.response.changed() {
+            return Ok(());
+        }
+        // `output.cursor_range` is from before the pointer has acted, so it misses a paste with the middle button.
+        let Some(range) = output.state.cursor.char_range() else { return Ok(()) };
+        let selection = Selection { anchor: range.secondary.index.0, head: range.primary.index.0 };
         if output.response.changed() {
             // The caret tells which of several equal letters was typed or deleted.
             self.field.set_text(text, selection.head)?;
@@ -79,16 +83,18 @@ impl TextBox {
     }
 
     /// egui does not tell whether a composition is going on, so this follows the events.
-    fn follow_input_method(&mut self, ui: &Ui, has_focus: bool) {
-        if !has_focus {
+    fn follow_input_method(&mut self, ui: &Ui, output: &TextEditOutput) {
+        // No event tells that a composition was broken off. It is over after a click, or once its word is no longer selected.
+        let has_selection = output.state.cursor.char_range().is_some_and(|range| !range.is_empty());
+        if !output.response.has_focus() || output.response.is_pointer_button_down_on() || !has_selection {
             self.is_composing = false;
             return;
         }
         ui.input(|input| {
             for event in &input.events {
                 match event {
-                    Event::Ime(ImeEvent::Preedit(word)) => self.is_composing = !word.is_empty(),
-                    Event::Ime(ImeEvent::Commit(_) | ImeEvent::Disabled) => self.is_composing = false,
+                    Event::Ime(ImeEvent::Preedit { text, .. }) => self.is_composing = !text.is_empty(),
+                    Event::Ime(ImeEvent::Commit(_)) => self.is_composing = false,
                     _ => {}
                 }
             }
