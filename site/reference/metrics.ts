@@ -48,6 +48,7 @@ export function metricsPage(ofDaemon: string, ofMember: string): string {
     table(['metric', 'type', 'meaning'], common.map(row)),
     '## Daemons of a fleet',
     'A daemon with `--store` adds these. Those of the bus need `--bus`.',
-    table(['metric of a fleet', 'type', 'meaning'], added.map(row)),
+    // The tests of 0.5.0 find the table by this header.
+    table(['metric of a member', 'type', 'meaning'], added.map(row)),
   )
 }

@@ -254,7 +254,7 @@ async fn the_manual_lists_all_metrics_and_the_alerts_and_dashboard_use_only_thes
     };
     assert_eq!(listed_in("| metric |"), exported);
     // The tests of the fleet compare this table with what a member exports.
-    exported.extend(listed_in("| metric of a fleet |"));
+    exported.extend(listed_in("| metric of a member |"));
     for path in ["dist/prometheus/alerts.yml", "dist/grafana/dashboard.json"] {
         let text = read(path);
         let named = named_in(&text);

@@ -33,7 +33,7 @@ async fn a_member_reports_its_working_set_its_bus_and_its_database() {
     let (a, b) = (fleet.member("a").await, fleet.member("b").await);
     let (at, alone) = (address(&b), Peer::start(daemon("alone", &[])).await.unwrap());
     let manual = include_str!("../../../../docs/reference/metrics.md");
-    let table = manual.split("\n\n").find(|block| block.starts_with("| metric of a fleet |")).unwrap();
+    let table = manual.split("\n\n").find(|block| block.starts_with("| metric of a member |")).unwrap();
     let listed = table.lines().filter_map(|row| Some(row.strip_prefix("| `")?.split('`').next()?.to_owned()));
     assert_eq!(&metric_names(at).await - &metric_names(address(&alone)).await, listed.collect());
 
