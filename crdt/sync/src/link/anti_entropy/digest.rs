@@ -32,6 +32,8 @@ pub(crate) struct DigestExchange {
     ours: [u8; 16],
     theirs: [u8; 16],
     was_equal: bool,
+    /// Whether the peer's digest before its last one differed from ours.
+    has_searched_before: bool,
     /// How many rounds were left out since our last digest; `None` if the peer may be waiting for another.
     skipped: Option<u32>,
     /// The change feed cursor in our last digest.
@@ -107,9 +109,11 @@ impl DigestExchange {
         self.retries = self.retries.saturating_add(1);
     }
 
-    /// Whether exactly one round has needed a follow-up since the digests were last equal.
+    /// Whether the current search is the first since the digests were last equal, and will be followed up.
+    ///
+    /// Counting the follow-ups is not enough, because two daemons need none once their backlog is through.
     pub(super) fn is_first_search(&self) -> bool {
-        self.retries == 1
+        self.retries == 1 && !self.has_searched_before
     }
 
     /// Whether the peer's last digest was equal to ours when it arrived.
@@ -126,6 +130,7 @@ impl DigestExchange {
         if self.has_received_any() && hash != self.theirs {
             self.skipped = None;
         }
+        self.has_searched_before = self.has_received_any() && !self.was_equal;
         self.theirs = hash;
         self.was_equal = is_equal;
         self.received += 1;
@@ -167,6 +172,7 @@ impl DigestExchange {
         self.ours = [0; 16];
         self.theirs = [0; 16];
         self.was_equal = false;
+        self.has_searched_before = false;
         self.skipped = None;
     }
 }
@@ -232,4 +238,27 @@ fn hash_each(shared: &[(&DocId, Kind, &VersionVector)], covered: u64, summarizes
         }
     }
     hashes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression test: after exactly one round with a backlog, every later search counted as the first. A daemon then never
+    /// announced again the documents whose announcements a new site had ignored, and that site's first sync did not end.
+    #[test]
+    fn a_search_without_a_follow_up_ends_the_first_one() {
+        let mut digests = DigestExchange::default();
+        digests.record_received([1; 16], false);
+        digests.retry_soon(0, 500);
+        assert!(digests.is_first_search());
+
+        digests.record_received([2; 16], false);
+        assert!(!digests.is_first_search());
+
+        digests.record_received([3; 16], true);
+        digests.record_received([4; 16], false);
+        digests.retry_soon(1_000, 500);
+        assert!(digests.is_first_search());
+    }
 }
