@@ -51,8 +51,12 @@ async fn an_abandoned_statement_is_cancelled_at_the_server() {
     for store in [fleet.postgres.url()].into_iter().chain(pooler.as_ref().map(Pooler::url)) {
         let member = member_at(&fleet, &store).await.unwrap();
         let lock = lock_leases(&fleet).await;
-        drop(blocked_clients(&fleet, address(&member)).await);
-        until("the statements have ended", async || count(&fleet, WAITING) == 0).await;
+        let clients = blocked_clients(&fleet, address(&member)).await;
+        // The member's own jobs keep sending statements that wait for the same lock, so later ones must not count.
+        let abandoned = format!("{WAITING} AND query_start < '{}'", fleet.sql("SELECT now()"));
+        assert_ne!(count(&fleet, &abandoned), 0);
+        drop(clients);
+        until("the statements have ended", async || count(&fleet, &abandoned) == 0).await;
         drop(lock);
         assert_eq!(get(address(&member), "/v1/lease/a").await.status, 404);
         member.shutdown().await;
@@ -65,7 +69,7 @@ async fn an_abandoned_statement_keeps_its_place_until_it_has_ended() {
     let Some(fleet) = Fleet::start() else { return };
     let member = member_at(&fleet, &format!("{}?pool_size=3", fleet.postgres.url())).await.unwrap();
     let readiness = async || get(address(&member), "/readyz").await.status;
-    let _lock = lock_leases(&fleet).await;
+    let lock = lock_leases(&fleet).await;
     let clients = blocked_clients(&fleet, address(&member)).await;
     // A stopped process does not act on a cancellation.
     let frozen = Frozen::new(fleet.sql(&format!("SELECT pid {WAITING}")).lines().map(str::to_owned));
@@ -73,6 +77,8 @@ async fn an_abandoned_statement_keeps_its_place_until_it_has_ended() {
     until("no place is left for other statements", async || readiness().await == 503).await;
     assert!(count(&fleet, "FROM pg_stat_activity WHERE application_name = 'sync-daemon'") <= 4);
     drop(frozen);
+    // While the table is locked, the member's own jobs could take each place as it becomes free.
+    drop(lock);
     until("the places are free again", async || readiness().await == 200).await;
 }
 
