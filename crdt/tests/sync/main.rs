@@ -8,6 +8,7 @@ mod compact;
 mod costs;
 mod delta_sizes;
 mod documents;
+mod first_sync;
 mod graphs;
 mod history;
 mod mesh;
