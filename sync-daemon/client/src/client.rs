@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crdt::sync::{DocId, ForgetError};
 use crdt::typed::DocType;
@@ -26,6 +26,10 @@ use crate::options::{Content, OpenOptions};
 const SUSPEND_WITHIN: Duration = Duration::from_secs(1);
 /// How long a client waits for a daemon when it is shut down.
 const DELIVER_WITHIN: Duration = Duration::from_secs(5);
+/// How long a starting client waits for another to free the data directory.
+const FREED_WITHIN: Duration = Duration::from_secs(3);
+/// How often it tries meanwhile.
+const RETRY_EVERY: Duration = Duration::from_millis(50);
 
 /// A running client. Cloning it is cheap, and it stops when the last clone is dropped. Call
 /// [`shutdown`](Self::shutdown) to also wait until all edits are on disk.
@@ -42,10 +46,18 @@ impl Client {
     /// Either way, any executor can await its calls and those of its handles.
     ///
     /// # Errors
-    /// See [`StartError`].
+    /// See [`StartError`]. If another client has the data directory, this waits three seconds for it before it fails.
     pub async fn start(config: ClientConfig) -> Result<Client, StartError> {
-        let engine = runtime::enter(Engine::start(config.into_settings())).await?;
-        Ok(Client { engine: Arc::new(engine), handles: Arc::default() })
+        let began = Instant::now();
+        loop {
+            match runtime::enter(Engine::start(config.clone().into_settings())).await {
+                // A client that has just been dropped is still saving its edits, and so is a process that is ending.
+                Err(StartError::InUse { .. }) if began.elapsed() < FREED_WITHIN => {
+                    runtime::sleep(RETRY_EVERY).await
+                }
+                started => return Ok(Client { engine: Arc::new(started?), handles: Arc::default() }),
+            }
+        }
     }
 
     /// With [`OpenOptions`], subscribes to a document and returns a [`Handle`], without waiting for the network. After

@@ -168,6 +168,17 @@ async fn the_lock_on_the_log_keeps_a_second_client_out() {
     assert!(matches!(second, Err(StartError::InUse { .. })), "{second:?}");
 }
 
+/// The dropped client was still closing its store, so the next one failed with `InUse`.
+#[tokio::test]
+async fn a_client_starts_just_after_another_was_dropped() {
+    let dir = tempfile::tempdir().unwrap();
+    for typed in ["", "a", "aa", "aaa"] {
+        let (_client, board) = open(config(None, Some(dir.path()))).await;
+        assert_eq!(board.get().unwrap().body, typed);
+        type_into_body(&board, "a");
+    }
+}
+
 /// An app that had signed out went on reading and writing through its old link.
 #[tokio::test]
 async fn taking_the_token_away_closes_the_link() {
