@@ -14,7 +14,7 @@ mod unit;
 
 use std::fmt;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crdt::doc::Cursor;
 use crdt::text::Side;
@@ -23,8 +23,9 @@ use data_encoding::BASE64;
 use tokio::sync::watch;
 
 pub(crate) use self::place::Place;
+use self::place::Stored;
 pub use self::place::records_with;
-use self::shown::{AtCaret, Shown, Splice, typed_splices};
+use self::shown::{AtCaret, Identity, Shown, Splice, typed_splices};
 pub use self::unit::Unit;
 use crate::error::HandleError;
 
@@ -37,6 +38,16 @@ pub(crate) trait Source: Send + Sync {
     fn read(&self, read: &mut dyn FnMut(&Doc) -> Result<(), HandleError>) -> Result<(), HandleError>;
     fn edit(&self, edit: &mut dyn FnMut(&mut Doc, u64) -> Result<(), HandleError>)
     -> Result<(), HandleError>;
+    /// The string that the app's type reads at a pointer whose key is absent.
+    fn default_at(&self, pointer: &str) -> Option<String>;
+    /// Changes that string as an update does. Only inside an edit.
+    fn write_over_default(
+        &self,
+        doc: &mut Doc,
+        now: u64,
+        pointer: &str,
+        text: &str,
+    ) -> Result<(), HandleError>;
 }
 
 /// A change that a text box has to make. Its range counts in the text as the changes before it have left that.
@@ -92,6 +103,8 @@ pub struct TextField {
     generation: u64,
     /// The source's count of reversals when the changes were last taken.
     reversals: u64,
+    /// What the app's type reads while the key is absent. Finding that takes a reading of the whole document, so it is kept.
+    default: OnceLock<Option<String>>,
 }
 
 /// Tells the states of a handle's documents apart. Each change adds events, and each reuse of the name a generation.
@@ -123,6 +136,7 @@ impl TextField {
             level: None,
             generation: 0,
             reversals: 0,
+            default: OnceLock::new(),
         };
         field.take_changes()?;
         Ok(field)
@@ -218,10 +232,17 @@ impl TextField {
             return Ok(Vec::new());
         }
         let mut taken = Vec::new();
-        self.source.read(&mut |doc| {
+        Arc::clone(&self.source).read(&mut |doc| {
             let level = Level::of(&*self.source, doc);
             if Some(level) != self.level {
-                let stored = self.place.read(doc).ok_or(HandleError::FieldGone)?;
+                let default;
+                let stored = match self.place.read(doc)? {
+                    Some(stored) => stored,
+                    None => {
+                        default = self.default_in(doc).unwrap_or_default().to_owned();
+                        Stored::Plain(&default)
+                    }
+                };
                 let reversals = self.source.reversals();
                 let at_caret = if reversals == self.reversals { AtCaret::After } else { AtCaret::Before };
                 taken = self.shown.catch_up(stored, self.unit, at_caret);
@@ -338,6 +359,12 @@ impl TextField {
             if self.generation != self.source.generation() {
                 return Err(HandleError::FieldGone);
             }
+            if self.place.read(doc)?.is_none()
+                && let Some(default) = self.default_in(doc)
+            {
+                written = Some(self.write_over(default, doc, now, splices)?);
+                return Ok(());
+            }
             let was_level = self.level == Some(Level::of(&*self.source, doc));
             let edited = self.place.edit(doc, now, |text| self.shown.write(text, splices));
             written = Some(edited.ok_or(HandleError::FieldGone)?);
@@ -350,6 +377,33 @@ impl TextField {
         }
         self.level = level;
         Ok(())
+    }
+
+    /// What the app's type reads in the place of the text while its key is absent.
+    fn default_in(&self, doc: &Doc) -> Option<&str> {
+        let find = || self.source.default_at(&self.place.pointer(doc)?);
+        self.default.get_or_init(find).as_deref()
+    }
+
+    /// Makes the first edit of a default through the app's type. The default then counts once if several users edit it, and an
+    /// absent struct around it gets the fields that it needs.
+    fn write_over(
+        &self,
+        default: &str,
+        doc: &mut Doc,
+        now: u64,
+        splices: &[Splice],
+    ) -> Result<Identity, HandleError> {
+        let pointer = self.place.pointer(doc).ok_or(HandleError::FieldGone)?;
+        let shown = self.shown.after(splices);
+        let mut edited = shown.clone();
+        if self.text() != default {
+            // The box still shows a text that has been removed. Only the new keys count, or that text would come back.
+            edited = default.to_owned();
+            edited.extend(splices.iter().map(|splice| splice.text.as_str()));
+        }
+        self.source.write_over_default(doc, now, &pointer, &edited)?;
+        Ok(doc.text(&pointer).map(|text| Identity::by_diff(text, &shown)).unwrap_or_default())
     }
 
     fn to_chars(&self, position: usize) -> Result<usize, HandleError> {

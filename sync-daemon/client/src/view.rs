@@ -98,6 +98,13 @@ impl<T: DeserializeOwned> View<T> {
         lock(&self.state).stored_path(path)
     }
 
+    /// The path at which the app sees a part of the document. `None` if the part is hidden, or the document cannot be read.
+    pub(crate) fn seen_path(&self, stored: &str) -> Option<String> {
+        let mut state = lock(&self.state);
+        let (value, _, hidden) = state.read().ok()?;
+        skipping_hidden(stored, value, hidden)
+    }
+
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
         self.changes.watch()
     }
@@ -151,6 +158,30 @@ fn counting_hidden(path: &str, value: &Value, hidden: &[Unfit]) -> String {
         stored.push_str(&index.to_string());
     }
     stored
+}
+
+/// The opposite of [`counting_hidden`]. `None` if the path leads into a hidden part.
+fn skipping_hidden(path: &str, value: &Value, hidden: &[Unfit]) -> Option<String> {
+    let (mut stored, mut seen) = (String::new(), String::new());
+    for key in path.split('/').skip(1) {
+        let is_list = value.pointer(&stored).and_then(Value::as_list).is_some();
+        stored.push('/');
+        seen.push('/');
+        if is_list {
+            let index: usize = key.parse().ok()?;
+            let siblings =
+                hidden.iter().filter_map(|part| part.path.strip_prefix(&stored)?.parse::<usize>().ok());
+            let skipped = siblings.filter(|sibling| *sibling < index).count();
+            seen.push_str(&(index - skipped).to_string());
+        } else {
+            seen.push_str(key);
+        }
+        stored.push_str(key);
+        if hidden.iter().any(|part| part.path == stored) {
+            return None;
+        }
+    }
+    Some(seen)
 }
 
 /// Whether a list of structs has a number. That is no record of any release, and programs written for 0.5.0 rely on the error.

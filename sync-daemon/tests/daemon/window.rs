@@ -40,10 +40,14 @@ fn card(id: &str, notes: &str) -> Card {
 }
 
 /// Edits join one undo step however slow the machine is.
-fn options_with(initial: Board) -> OpenOptions<Board> {
+fn joined_steps() -> UndoOptions {
     let mut undo = UndoOptions::default();
     undo.capture_timeout_ms = 3_600_000;
-    OpenOptions::new(initial).shape(Shape::new().text("/body").text("/*/*/notes")).undo(undo)
+    undo
+}
+
+fn options_with(initial: Board) -> OpenOptions<Board> {
+    OpenOptions::new(initial).shape(Shape::new().text("/body").text("/*/*/notes")).undo(joined_steps())
 }
 
 fn options() -> OpenOptions<Board> {

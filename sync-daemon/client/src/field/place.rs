@@ -4,10 +4,12 @@ use crdt::Doc;
 use crdt::doc::{ContainerId, ListMut, MapMut, Scalar, TextMut, Value};
 use crdt::text::Text;
 
+use crate::error::HandleError;
+
 /// What a document has in the place of a text.
 pub(super) enum Stored<'a> {
     Text(&'a Text),
-    /// A text starts as a plain string or as nothing, until its first edit.
+    /// A text can start as a plain string, until its first edit.
     Plain(&'a str),
 }
 
@@ -16,14 +18,27 @@ pub(super) enum Stored<'a> {
 pub(crate) struct Place {
     /// `None` stands for the root.
     container: Option<ContainerId>,
-    /// The last step of the pointer with its slash, or nothing if the container is the text.
+    /// The keys from the container to the text, each with its slash. There are several if the maps between them were absent
+    /// when the field was opened, and none if the container is the text.
     rest: String,
 }
 
 impl Place {
-    /// The error says why there can be no text at the pointer.
-    pub(crate) fn of(doc: &Doc, pointer: &str) -> Result<Place, &'static str> {
-        let (parent, rest) = pointer.split_at(pointer.rfind('/').unwrap_or(0));
+    /// The error says why there can be no text at the pointer. `has_default` tells whether the app's type shows one there.
+    pub(crate) fn of(
+        doc: &Doc,
+        pointer: &str,
+        has_default: impl FnOnce() -> bool,
+    ) -> Result<Place, &'static str> {
+        let (parent, rest) = pointer.split_at(nearest_stored(doc, pointer).len());
+        if parent != parent_of(pointer) {
+            // A struct that a later release has added is absent until it is written. An element of an absent list has no
+            // identity that the field could follow.
+            let has_index = rest.split('/').any(|key| key.parse::<usize>().is_ok());
+            if has_index || !has_default() {
+                return Err("its record does not exist");
+            }
+        }
         let place = if parent.is_empty() {
             Place { container: None, rest: rest.to_owned() }
         } else if doc.at_pointer(parent).list_len().is_some() {
@@ -33,7 +48,7 @@ impl Place {
             let record = doc.container_id(parent).filter(|_| doc.at_pointer(parent).is_map());
             Place { container: Some(record.ok_or("its record does not exist")?), rest: rest.to_owned() }
         };
-        if place.read(doc).is_none() {
+        if place.read(doc).is_err() {
             return Err("the value there is not a string");
         }
         Ok(place)
@@ -45,12 +60,12 @@ impl Place {
         Some(doc.locate(container)? + &self.rest)
     }
 
-    /// `None` while the record is deleted, or has a value of another type there.
-    pub(super) fn read<'a>(&self, doc: &'a Doc) -> Option<Stored<'a>> {
-        stored_at(doc, &self.pointer(doc)?)
+    /// `None` if the key is absent. It fails while the record is deleted, or has a value of another type there.
+    pub(super) fn read<'a>(&self, doc: &'a Doc) -> Result<Option<Stored<'a>>, HandleError> {
+        stored_at(doc, &self.pointer(doc).ok_or(HandleError::FieldGone)?)
     }
 
-    /// Runs `edit` in a transaction. Returns `None` if [`read`](Self::read) does.
+    /// Runs `edit` in a transaction. Returns `None` if [`read`](Self::read) fails, or if the map around the text is absent.
     pub(super) fn edit<R>(
         &self,
         doc: &mut Doc,
@@ -58,29 +73,50 @@ impl Place {
         edit: impl FnOnce(&mut TextMut<'_>) -> R,
     ) -> Option<R> {
         let pointer = self.pointer(doc)?;
-        stored_at(doc, &pointer)?;
+        stored_at(doc, &pointer).ok()?;
+        // A map with only this text might lack fields that the app's type needs.
+        if nearest_stored(doc, &pointer) != parent_of(&pointer) {
+            return None;
+        }
         let steps = steps_to(doc, &pointer);
         doc.transact(now, |tx| in_map(tx, &steps, edit))
     }
 }
 
-fn stored_at<'a>(doc: &'a Doc, pointer: &str) -> Option<Stored<'a>> {
-    let found = doc.at_pointer(pointer);
-    if let Some(string) = found.plain_string() {
-        return Some(Stored::Plain(string));
-    }
-    match found.text() {
-        // A text with characters is shown. An emptied one may be hidden by another value.
-        Some(text) if !text.is_empty() => Some(Stored::Text(text)),
-        _ if found.value().is_some_and(|value| !can_become_text(&value)) => None,
-        Some(text) => Some(Stored::Text(text)),
-        None => Some(Stored::Plain("")),
-    }
+fn parent_of(pointer: &str) -> &str {
+    &pointer[..pointer.rfind('/').unwrap_or(0)]
 }
 
-/// Null is how an optional text is stored before it has been written.
-fn can_become_text(value: &Value) -> bool {
-    matches!(value, Value::Scalar(Scalar::Null)) || value.as_str().is_some()
+/// The pointer of the innermost map or list above a place that the document has.
+fn nearest_stored<'a>(doc: &Doc, pointer: &'a str) -> &'a str {
+    let mut above = parent_of(pointer);
+    while !above.is_empty() {
+        let found = doc.at_pointer(above);
+        if found.is_map() || found.list_len().is_some() {
+            break;
+        }
+        above = parent_of(above);
+    }
+    above
+}
+
+fn stored_at<'a>(doc: &'a Doc, pointer: &str) -> Result<Option<Stored<'a>>, HandleError> {
+    let found = doc.at_pointer(pointer);
+    if let Some(string) = found.plain_string() {
+        return Ok(Some(Stored::Plain(string)));
+    }
+    // A text with characters is shown. An emptied one may be hidden by another value.
+    if let Some(text) = found.text().filter(|text| !text.is_empty()) {
+        return Ok(Some(Stored::Text(text)));
+    }
+    match found.value() {
+        // Null is how an optional text is stored before it has been written.
+        None | Some(Value::Scalar(Scalar::Null)) => Ok(None),
+        Some(value) if value.as_str().is_some() => {
+            Ok(Some(found.text().map_or(Stored::Plain(""), Stored::Text)))
+        }
+        Some(_) => Err(HandleError::FieldGone),
+    }
 }
 
 /// A key or an index, and whether it leads to a list.

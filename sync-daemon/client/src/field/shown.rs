@@ -64,6 +64,15 @@ impl Identity {
         Some(Identity { ids, witness: witness_of(text) })
     }
 
+    /// The characters of `shown` that a diff finds in the text get its ids.
+    pub(super) fn by_diff(text: &Text, shown: &str) -> Self {
+        let mut identity = Identity::of(text);
+        for Splice { range, text: only_shown } in diff(&text.to_string(), shown) {
+            identity.ids = identity.ids.spliced(range, &repeat_n(None, only_shown.chars().count()).collect());
+        }
+        identity
+    }
+
     fn belongs_to(&self, text: &Text) -> bool {
         self.witness.is_some_and(|witness| text.position(&witness).is_some())
     }
@@ -173,6 +182,15 @@ impl Shown {
         identity
     }
 
+    /// The text that the user's edits lead to.
+    pub(super) fn after(&self, splices: &[Splice]) -> String {
+        let mut edited = Shown { text: self.text.clone(), len: self.len, ..Shown::default() };
+        for splice in splices {
+            edited.apply(splice);
+        }
+        edited.text
+    }
+
     /// Shows the user's edits, once the document has accepted them.
     pub(super) fn keep(&mut self, splices: &[Splice], identity: Identity) {
         for splice in splices {
@@ -250,12 +268,8 @@ impl Shown {
         if let Some(identity) = Identity::of_converted(text, &self.text) {
             return identity;
         }
-        // The text has replaced the one that is shown, so the characters that a diff keeps get its ids.
-        let mut identity = Identity::of(text);
-        for Splice { range, text: only_shown } in diff(&text.to_string(), &self.text) {
-            identity.ids = identity.ids.spliced(range, &repeat_n(None, only_shown.chars().count()).collect());
-        }
-        identity
+        // The text has replaced the one that is shown.
+        Identity::by_diff(text, &self.text)
     }
 }
 

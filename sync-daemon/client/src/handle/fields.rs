@@ -12,7 +12,7 @@ use crate::options::Content;
 
 impl<T: Content> Handle<T> {
     /// Opens the text at a JSON pointer for a text box. The shape must declare it as a text. The field stays with that text,
-    /// wherever its record moves.
+    /// wherever its record moves. While its key is absent, it shows the serde default.
     ///
     /// An index means the element that is there now, which may not be the one that the user has clicked. For a text in a list,
     /// prefer [`record_field`](Self::record_field).
@@ -79,7 +79,7 @@ impl<T: Content> Handle<T> {
             if !self.binding().options().is_text(&pointer) && doc.text(&pointer).is_none() {
                 return Err(no_field("the shape does not declare a text there"));
             }
-            Place::of(doc, &pointer).map_err(no_field)
+            Place::of(doc, &pointer, || self.default_at(&pointer).is_some()).map_err(no_field)
         })??;
         Ok(TextField::open(Arc::new(self.clone()), place, self.watch())?)
     }
@@ -104,4 +104,39 @@ impl<T: Content> Source for Handle<T> {
     ) -> Result<(), HandleError> {
         self.now().edit(edit)?
     }
+
+    fn default_at(&self, pointer: &str) -> Option<String> {
+        let path = self.binding().view().seen_path(pointer)?;
+        let mut seen = Value::of(&*self.get().ok()?).ok()?;
+        Some(part_at(&mut seen, &path)?.as_str()?.to_owned())
+    }
+
+    fn write_over_default(
+        &self,
+        doc: &mut Doc,
+        now: u64,
+        pointer: &str,
+        text: &str,
+    ) -> Result<(), HandleError> {
+        let path = self.binding().view().seen_path(pointer).ok_or(HandleError::FieldGone)?;
+        // Only serde knows which field of the app's type a path leads to.
+        let change = |content: &mut T| {
+            let mut seen = Value::of(content)?;
+            *part_at(&mut seen, &path).ok_or(HandleError::FieldGone)? = text.into();
+            *content = seen.hydrate()?;
+            Ok(())
+        };
+        self.binding().write_at(doc, now, "", |map, root, shape| map.try_update_with(root, shape, change))
+    }
+}
+
+fn part_at<'a>(mut value: &'a mut Value, path: &str) -> Option<&'a mut Value> {
+    for key in path.split('/').skip(1) {
+        value = match value {
+            Value::Map(entries) => entries.get_mut(&key.replace("~1", "/").replace("~0", "~"))?,
+            Value::List(elements) => elements.get_mut(key.parse::<usize>().ok()?)?,
+            Value::Scalar(_) => return None,
+        };
+    }
+    Some(value)
 }

@@ -1,5 +1,7 @@
 //! Single cases of text fields. The module `law` generates the rest.
 
+use std::collections::BTreeMap;
+
 use super::*;
 
 #[tokio::test]
@@ -139,4 +141,37 @@ async fn a_field_does_not_edit_the_next_document_of_a_name_before_it_shows_that(
     body.take_changes().unwrap();
     body.replace(9..9, "!").unwrap();
     assert_eq!(board.get().unwrap().body, "new words!");
+}
+
+/// A field could not be opened in a struct that the record of an older release lacks, and showed no default.
+#[tokio::test]
+async fn the_first_key_in_an_absent_struct_writes_the_fields_that_it_needs() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Review {
+        summary: String,
+        stars: u8,
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Report {
+        #[serde(default = "review")]
+        review: Review,
+        reply: Option<Review>,
+    }
+    fn review() -> Review {
+        Review { summary: "Good".into(), stars: 3 }
+    }
+    let client = Client::start(config(None, None)).await.unwrap();
+    let options = OpenOptions::new(BTreeMap::<String, Report>::new());
+    let reports = client.open(&note(), options.shape(Shape::new().text("/*/*/summary"))).await.unwrap();
+    reports.now().edit(|doc, now| doc.transact(now, |tx| tx.map("old").put("title", "Depot"))).unwrap();
+    let version = || reports.now().read(|doc| doc.version().clone()).unwrap();
+
+    let before = version();
+    let mut summary = reports.field("/old/review/summary").unwrap();
+    assert_eq!((summary.text(), version()), ("Good", before));
+    summary.replace(4..4, "!").unwrap();
+    assert_eq!(reports.get().unwrap()["old"].review, Review { summary: "Good!".into(), stars: 3 });
+    assert_eq!(summary.take_changes().unwrap(), []);
+    // An optional struct has no default to continue from.
+    assert!(reports.field("/old/reply/summary").unwrap_err().to_string().contains("record"));
 }

@@ -1,4 +1,4 @@
-//! The law of text fields, with moves, the trash, undo, forms and initial content on.
+//! The law of text fields, with moves, the trash, undo, forms, initial content and serde defaults on.
 //!
 //! Each letter is typed only once in a run, so the oracle needs only strings and sets:
 //!
@@ -13,8 +13,69 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-const TEXTS: [&str; 3] = ["body", "a", "b"];
+/// The id of each text's card, its path, and its first content. An older release writes the card `c`, which shows defaults.
+const TEXTS: [(&str, &str, &str); 6] = [
+    ("", "/body", "123"),
+    ("a", "/notes", "456"),
+    ("b", "/notes", ""),
+    ("c", "/hint", "789"),
+    ("c", "/review/summary", "+-*"),
+    ("c", "/review/advice", ""),
+];
 const UNITS: [Unit; 3] = [Unit::Chars, Unit::Utf8, Unit::Utf16];
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Board {
+    body: String,
+    todo: Vec<Card>,
+    done: Vec<Card>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Card {
+    id: String,
+    notes: String,
+    #[serde(default = "hint")]
+    hint: String,
+    #[serde(default = "review")]
+    review: Review,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default = "review")]
+struct Review {
+    summary: String,
+    advice: String,
+    stars: u8,
+}
+
+fn hint() -> String {
+    "789".into()
+}
+
+fn review() -> Review {
+    Review { summary: "+-*".into(), advice: String::new(), stars: 3 }
+}
+
+fn options() -> OpenOptions<Board> {
+    let card =
+        |id: &str, notes: &str| Card { id: id.into(), notes: notes.into(), hint: hint(), review: review() };
+    let initial = Board { body: "123".into(), todo: vec![card("a", "456"), card("b", "")], done: Vec::new() };
+    let mut shape = Shape::new().text("/body");
+    for path in ["notes", "hint", "review/summary", "review/advice"] {
+        shape = shape.text(&format!("/*/*/{path}"));
+    }
+    OpenOptions::new(initial).shape(shape).undo(joined_steps())
+}
+
+/// Adds the card `c` as an older release does, and before it one that this release cannot read.
+fn add_old_cards(board: &Handle<Board>) {
+    let add = |tx: &mut crdt::doc::Tx<'_>| {
+        tx.put_value("/todo/-", &json!({"id": "unfit", "notes": 7})).unwrap();
+        tx.put_value("/todo/-", &json!({"id": "c", "notes": ""})).unwrap();
+    };
+    board.without_undo().now().edit(|doc, now| doc.transact(now, add)).unwrap();
+}
 
 struct TextBox {
     field: TextField,
@@ -57,10 +118,13 @@ impl TextBox {
     }
 }
 
-fn stored(board: &Handle<Board>, text: &str) -> Option<String> {
+fn stored(board: &Handle<Board>, (id, path, _): (&str, &str, &str)) -> Option<String> {
     let board = board.get().unwrap();
-    let card = board.todo.iter().chain(&board.done).find(|card| card.id == text);
-    if text == "body" { Some(board.body.clone()) } else { card.map(|card| card.notes.clone()) }
+    if id.is_empty() {
+        return Some(board.body.clone());
+    }
+    let card = board.todo.iter().chain(&board.done).find(|card| card.id == id)?;
+    Some(json!(card).pointer(path).unwrap().as_str().unwrap().to_owned())
 }
 
 /// Drags a card to the top of a column, as a form does.
@@ -85,29 +149,30 @@ fn restore_all(board: &Handle<Board>) {
 
 async fn run(seed: u64) {
     let (mut random, has_undo) = (fastrand::Rng::with_seed(seed), seed.is_multiple_of(3));
-    let initial =
-        Board { body: "123".into(), todo: vec![card("a", "456"), card("b", "")], ..Board::default() };
-    let mut alive = ["123", "456", ""].map(|text| BTreeSet::from_iter(text.chars()));
+    let mut alive = TEXTS.map(|(_, _, first)| BTreeSet::from_iter(first.chars()));
     let mut seen_orders: Vec<(usize, Vec<char>)> = Vec::new();
     let letters = ('a'..='z').chain('α'..='ω').chain('一'..'丠').chain('😀'..);
-    let mut unused = Vec::from_iter(letters.take(400));
+    let mut unused = Vec::from_iter(letters.take(600));
     random.shuffle(&mut unused);
 
-    let mut users = Vec::new();
+    let mut users: Vec<(Client, _, _)> = Vec::new();
     for unit in UNITS {
         let client = Client::start(config(None, None)).await.unwrap();
-        let board = client.open(&note(), options_with(initial.clone())).await.unwrap();
-        let boxes = TEXTS.map(|text| {
-            let field =
-                if text == "body" { board.field("/body") } else { board.record_field("id", text, "/notes") };
+        let board = client.open(&note(), options()).await.unwrap();
+        match users.first() {
+            Some((first, ..)) => deliver(first, &client).await,
+            None => add_old_cards(&board),
+        }
+        let boxes = TEXTS.map(|(id, path, _)| {
+            let field = if id.is_empty() { board.field(path) } else { board.record_field("id", id, path) };
             let field = field.unwrap().counting(unit);
             TextBox { letters: field.text().chars().collect(), field, unit }
         });
         users.push((client, board, boxes));
     }
 
-    for _ in 0..120 {
-        let (user, text) = (random.usize(..3), random.usize(..3));
+    for _ in 0..180 {
+        let (user, text) = (random.usize(..3), random.usize(..TEXTS.len()));
         let sender = users[random.usize(..3)].0.clone();
         let (client, board, boxes) = &mut users[user];
         let text_box = &mut boxes[text];
@@ -137,7 +202,7 @@ async fn run(seed: u64) {
             }
             9..=11 => text_box.take_changes(stored(board, TEXTS[text]), !has_undo),
             12..=15 => deliver(&sender, client).await,
-            16 => drag(board, TEXTS[text], random.bool()),
+            16 => drag(board, TEXTS[text].0, random.bool()),
             17 if random.bool() => restore_all(board),
             17 => _ = board.now().update(|board| Ok(board.done.pop())).unwrap(),
             18 if has_undo => _ = board.now().undo().unwrap(),
@@ -154,7 +219,7 @@ async fn run(seed: u64) {
     for (client, board, boxes) in &mut users {
         deliver(&first, client).await;
         assert_eq!(board.get().unwrap(), merged.get().unwrap());
-        for (text, text_box) in TEXTS.iter().zip(boxes) {
+        for (text, text_box) in TEXTS.into_iter().zip(boxes) {
             text_box.take_changes(stored(board, text), !has_undo);
         }
     }

@@ -8,7 +8,7 @@ use serde::ser::{self, Error as _, Serialize};
 
 use super::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
-use crate::value::Scalar;
+use crate::value::{Scalar, Value};
 
 /// The most options and newtypes that may enclose a value. They add no level to it, but they use the stack.
 const MAX_WRAPPERS: usize = 4 * MAX_DEPTH;
@@ -20,6 +20,14 @@ const JSON_PRIVATE: &str = "$serde_json::private::";
 /// A struct with this name has plain fields, and is written as a whole whatever the shape says. The client's reference to an
 /// attachment is one.
 const ATOMIC_STRUCT: &str = "$crdt::atomic";
+
+impl Value {
+    /// What a document would show after `content` was written to it. [`hydrate`](Self::hydrate) reads it back.
+    #[doc(hidden)]
+    pub fn of<T: Serialize + ?Sized>(content: &T) -> Result<Value, ValueError> {
+        Ok(to_node(content)?.to_value())
+    }
+}
 
 pub(crate) fn to_node<T: Serialize + ?Sized>(value: &T) -> Result<Node, ValueError> {
     Serializer::default().node(value)
