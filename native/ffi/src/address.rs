@@ -26,6 +26,8 @@ enum Step {
 struct Record {
     key: String,
     id: Value,
+    /// The same id in upper case, if it is a UUID. The layers read both cases as one value, and write the lower one.
+    other_spelling: Option<Value>,
     last_place: Mutex<Option<String>>,
 }
 
@@ -41,7 +43,8 @@ impl Address {
 
     pub(crate) fn record(&self, key: String, id: Value) -> Address {
         let mut steps = self.0.clone();
-        steps.push(Step::Record(Arc::new(Record { key, id, last_place: Mutex::default() })));
+        let other_spelling = id.as_str().filter(|id| is_uuid(id)).map(|id| id.to_ascii_uppercase().into());
+        steps.push(Step::Record(Arc::new(Record { key, id, other_spelling, last_place: Mutex::default() })));
         Address(steps)
     }
 
@@ -94,15 +97,21 @@ impl Address {
 
     /// The pointer of a record below its parent.
     fn locate(&self, record: &Record, parent: &Value) -> Result<String> {
-        let Record { key, id, last_place } = record;
+        let Record { key, id, other_spelling, last_place } = record;
         let mut last_place = last_place.lock();
         // A search costs more than the rest of an update, and most records are where they were.
         let id_at = |place: &str| parent.pointer(place)?.as_map()?.get(key);
-        if let Some(place) = last_place.as_deref().filter(|place| id_at(place) == Some(id)) {
+        let is_wanted = |found: &Value| found == id || Some(found) == other_spelling.as_ref();
+        if let Some(place) = last_place.as_deref().filter(|place| id_at(place).is_some_and(is_wanted)) {
             return Ok(place.to_owned());
         }
 
         let mut found = records_with(parent, key, id);
+        if found.is_empty()
+            && let Some(other) = other_spelling
+        {
+            found = records_with(parent, key, other);
+        }
         let Some(place) = found.pop() else {
             return Err(NotFound.because(format_args!("the document has no record at {self}")));
         };
@@ -112,6 +121,11 @@ impl Address {
         *last_place = Some(place.clone());
         Ok(place)
     }
+}
+
+fn is_uuid(id: &str) -> bool {
+    let has_groups = id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    has_groups && id.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
 /// As in `/board/[id = "c1"]/notes`.

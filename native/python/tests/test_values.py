@@ -221,3 +221,19 @@ def test_a_change_inside_a_default_struct_leaves_it_readable(client):
     window = client.open("a", {}).record(Window, "w")
     window.update(lambda old: Window(old.size._replace(height=100)))
     assert window.get() == Window(Size(640, 100))
+
+
+def test_a_record_is_found_whichever_case_its_uuid_was_written_in(client):
+    @dataclass
+    class Card:
+        id: UUID
+        title: str
+
+    written = "6F9619FF-8B86-4011-B42D-00C04FC964FF"
+    cards = client.open("a", {})
+    cards.update(lambda _: {"cards": [{"id": written, "title": "Tent"}]})
+    card = cards.record(Card, UUID(written))
+    with card.edit() as draft:
+        draft.title = "Big tent"
+    assert card.get() == Card(UUID(written), "Big tent")
+    assert cards.get() == {"cards": [{"id": written, "title": "Big tent"}]}
