@@ -56,6 +56,24 @@ async fn files_cross_a_line_of_daemons_that_carry_their_documents() {
     file.arrives(last.address, "notes/a").await;
 }
 
+/// The store still listed the deleted copy, so the upload took that for the file. It got 409, or 200 and was lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_is_uploaded_again_before_its_deletion_is_on_disk() {
+    let (server, file) = (Server::start().await, TestFile::of(10));
+    for _ in 0..20 {
+        file.put(server.address, "notes/a", &[]).await.json_with(200);
+        assert_eq!(live_parts(&server.peer).await, 2);
+        // Like the deletion of another daemon, this does not wait for the disk.
+        let deletion = server.peer.documents().lanes().with_each(|driver| {
+            let parts = Vec::from_iter(driver.node.versions().map(|(name, ..)| name.clone()));
+            for part in parts {
+                driver.node.delete(0, &part);
+            }
+        });
+        deletion.await.unwrap();
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn listings_the_feed_and_events_show_only_documents() {
     let server = Server::start().await;

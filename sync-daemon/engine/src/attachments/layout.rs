@@ -231,6 +231,10 @@ impl FileCopy {
         self.head.as_str().ends_with(&format!("{number:016x}"))
     }
 
+    pub(super) fn mark_dead(&mut self) {
+        self.is_dead = true;
+    }
+
     pub(super) fn is_live(&self) -> bool {
         !self.is_dead
     }

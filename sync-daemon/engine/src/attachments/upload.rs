@@ -61,7 +61,13 @@ impl Upload {
 
     /// Switches to a complete copy, or else to the furthest one that uploads may continue, if there is one.
     async fn find_copy(&mut self) -> Result<(), AttachmentError> {
-        let copies = self.attachments.copies(Some(&self.copy.hash())).await?;
+        let mut copies = self.attachments.copies(Some(&self.copy.hash())).await?;
+        // The store lists a copy until its deletion is on disk. An upload that relied on that copy would be lost with it.
+        for copy in copies.iter_mut().filter(|copy| copy.is_live()) {
+            if self.attachments.documents.is_deleted(copy.head()).await {
+                copy.mark_dead();
+            }
+        }
         if self.attachments.only.is_some() && copies.iter().any(|copy| !copy.is_live()) {
             return Err(AttachmentError::Deleted);
         }
