@@ -55,6 +55,15 @@ def documents() -> None:
     call(201, "put_document", name, body=models.PutDocumentBody.from_dict({"n": 1}))
 
 
+def prefixes() -> None:
+    name, body = "readings/1", models.PutDocumentBody.from_dict({"n": 1})
+    call(201, "put_document", name, body=body)
+    assert call(200, "delete_prefix", prefix="readings/").documents == 1
+    call(410, "put_document", name, body=body)
+    assert call(200, "reuse_prefix", prefix="readings/").reused
+    call(201, "put_document", name, body=body)
+
+
 def native_forms_and_versions() -> None:
     name = "yjs/page"
     call(201, "update_document", name, body=file(YJS_UPDATE))
@@ -123,6 +132,7 @@ def administration() -> None:
 
 
 documents()
+prefixes()
 native_forms_and_versions()
 rooms()
 attachments()
