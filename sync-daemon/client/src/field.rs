@@ -40,7 +40,7 @@ pub(crate) trait Source: Send + Sync {
     -> Result<(), HandleError>;
     /// The string that the app's type reads at a pointer whose key is absent.
     fn default_at(&self, pointer: &str) -> Option<String>;
-    /// Changes that string as an update does. Only inside an edit.
+    /// Changes that string as an update does. The caller must be inside an edit.
     fn write_over_default(
         &self,
         doc: &mut Doc,
