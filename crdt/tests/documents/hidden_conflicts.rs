@@ -266,6 +266,64 @@ fn edits_that_an_entry_of_the_trash_does_not_show_are_listed() {
     assert_eq!(lost_in_entry(&mut a, &mut b), expected);
 }
 
+/// Replaces the key `answer` as a whole.
+fn replace_answer(doc: &mut Doc, now: u64, answer: &serde_json::Value) {
+    let shape = declared().text("/answer/body");
+    doc.transact(now, |tx| tx.put_value_with("/answer", answer, &shape).unwrap());
+}
+
+#[test]
+fn edits_that_have_lost_inside_a_value_are_listed_when_the_value_loses_too() {
+    type Edit = fn(&mut Tx<'_>);
+    let cases: [(Edit, Edit, &str); 5] = [
+        (
+            |tx| tx.map("answer").text("body").insert(0, "Gas"),
+            |tx| tx.put_value_with("/answer/body", "Replaced", &declared().text("")).unwrap(),
+            "Gas",
+        ),
+        (
+            |tx| tx.map("answer").text("body").insert(0, "Gas"),
+            |tx| tx.map("answer").put("body", "behind a text"),
+            "behind a text",
+        ),
+        (
+            |tx| tx.map("answer").map("meta").put("a", "under a deleted key"),
+            |tx| tx.map("answer").delete("meta"),
+            "under a deleted key",
+        ),
+        (
+            |tx| tx.put_value("/answer/rows/0/n", "in a deleted element").unwrap(),
+            |tx| assert!(tx.map("answer").list("rows").delete(0)),
+            "in a deleted element",
+        ),
+        (|tx| tx.map("answer").put("n", "beaten"), |tx| tx.map("answer").put("n", "shown"), "beaten"),
+    ];
+    for (edit, hiding_edit, lost) in cases {
+        let (mut author, mut rival) =
+            pair(|tx| tx.reconcile_with("/answer", &json!({"n": 0}), &declared()).unwrap());
+        replace_answer(
+            &mut author,
+            1,
+            &json!({"body": "Boiler", "meta": {"a": 1}, "rows": [{"n": 1}], "n": 2}),
+        );
+        let mut editor = author.fork(id(3));
+        editor.transact(2, edit);
+        author.transact(3, hiding_edit);
+        replace_answer(&mut rival, 4, &json!({"n": 3}));
+
+        // The edit is a part of the losing value until the one that hides it arrives.
+        pull(&mut rival, &editor);
+        assert!(losers(&rival.conflicts(), Rule::RemovalWins).is_empty(), "{lost}");
+        let mut watcher = Watcher::new(&mut rival);
+        let conflicts = agreed(&mut author, &mut rival);
+
+        let expected = [format!("/answer {lost:?}")];
+        assert_eq!(losers(&conflicts, Rule::RemovalWins), expected, "{conflicts:?}");
+        assert_eq!(losers(&conflicts, Rule::Later).len(), 1, "{conflicts:?}");
+        assert_eq!(losers(&watcher.check(&rival), Rule::RemovalWins), expected);
+    }
+}
+
 /// Makes one edit of a report. Those that the document has no place for fail, and write nothing.
 fn edit_at_random(tx: &mut Tx<'_>, dice: &mut Dice) {
     let (index, number) = (dice.below(2), dice.below(3) as u8);

@@ -32,9 +32,12 @@ fn the_three_laws_hold_for_generated_schemas() {
     let number =
         |name: &str, default: u64| std::env::var(name).map_or(default, |number| number.parse().unwrap());
     let first = number("FIRST_SEED", 0);
+    let mut violations = 0;
     for seed in first..first + 10 * number("SEEDS", 30) {
         if let Err(violation) = intent::check_schemas(seed) {
-            panic!("seed {seed}: {violation}");
+            println!("seed {seed}: {violation}");
+            violations += 1;
         }
     }
+    assert_eq!(violations, 0);
 }

@@ -16,6 +16,7 @@ use crate::changes::recorder::Recorder;
 use crate::state::container::Container;
 use crate::state::generation::is_deleted;
 use crate::state::path::{ContainerType, Key, Name, Path};
+use crate::value::{Scalar, Value};
 
 impl ConflictFinder<'_> {
     /// The conflicts of all deleted keys.
@@ -60,9 +61,14 @@ impl ConflictFinder<'_> {
             let Some(key) = name.as_str() else { continue };
             let current = self.state.current_name(map, key);
             if self.whole_value(map, &current).is_none() || self.rival(map, name, &current).is_none() {
-                found.extend(self.lost_under(map, name));
-            } else if contested.insert((map, key)) {
+                found.extend(self.lost_under(map, name, self.left_in(map, name)));
+                continue;
+            }
+            if contested.insert((map, key)) {
                 found.extend(self.replacement_conflict(map, key));
+            }
+            if self.state.is_declared() {
+                found.extend(self.lost_inside_rival(map, name));
             }
         }
         found
@@ -79,6 +85,23 @@ impl ConflictFinder<'_> {
         events.push(event);
         let path = self.state.pointer(&map.child(Key::generation_of(key)))?;
         Some((Conflict::new(path, Rule::Later, winner, losers), events))
+    }
+
+    /// The edits that had already lost inside a value when that value lost as a whole.
+    ///
+    /// Their own conflicts have no pointer any more, and the value that is reported does not show them.
+    fn lost_inside_rival(&self, map: &Path, name: &Name) -> Option<(Conflict, Vec<Dot>)> {
+        let rival = self.state.stored_path(map, self.state.first_visible(map, name)?);
+        // Null and the empty string stand for removed members and for texts, and are nobody's content.
+        let mut reported = SortedSet::from_iter([Scalar::Null, Scalar::from("")]);
+        collect_scalars(self.state.value_of(&rival)?, &mut reported);
+
+        let mut lost = self.left_in(map, name);
+        lost.retain(|(_, value)| !reported.contains(value));
+        let (conflict, mut events) = self.lost_under(map, name, lost)?;
+        // The edit that hides them may arrive after all the others.
+        self.state.for_each_event(&rival, &mut |event| events.push(event));
+        Some((conflict, events))
     }
 
     /// The whole value of a hidden generation, unless only deletions separate it from the current one.
@@ -118,8 +141,13 @@ impl ConflictFinder<'_> {
         placements.latest().map(|(event, ..)| event).or(liveness.latest().map(|(event, ..)| event))
     }
 
-    /// The edits that are left in the deleted generation `name` of a key of `map`, with the events involved.
-    fn lost_under(&self, map: &Path, name: &Name) -> Option<(Conflict, Vec<Dot>)> {
+    /// The conflict of edits that are left in the deleted generation `name` of a key of `map`, with the events involved.
+    fn lost_under(
+        &self,
+        map: &Path,
+        name: &Name,
+        mut lost: Vec<(Dot, Scalar)>,
+    ) -> Option<(Conflict, Vec<Dot>)> {
         let register = map.child(Key::generation_of(name.as_str()?));
         let deletion = match self.state.container(register.keys()) {
             Some(Container::Generation(generations)) => {
@@ -134,8 +162,25 @@ impl ConflictFinder<'_> {
                 },
             },
         };
-        let mut lost = self.left_in(map, name);
         lost.retain(|(edit, _)| !self.state.forgotten().contains(*edit));
         self.loss(&register, None, deletion, lost)
+    }
+}
+
+fn collect_scalars(value: Value, found: &mut SortedSet<Scalar>) {
+    match value {
+        Value::Scalar(scalar) => {
+            found.insert(scalar);
+        }
+        Value::List(elements) => {
+            for element in elements {
+                collect_scalars(element, found);
+            }
+        }
+        Value::Map(entries) => {
+            for entry in entries.into_values() {
+                collect_scalars(entry, found);
+            }
+        }
     }
 }
