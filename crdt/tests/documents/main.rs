@@ -38,6 +38,7 @@ mod moves;
 mod one_id_two_documents;
 mod patches;
 mod pattern_typos;
+mod rare_sequences;
 mod reconcile;
 mod releases;
 mod removal;

@@ -58,7 +58,8 @@ impl State {
     pub(crate) fn current_path(&self, path: &Path) -> Path {
         let (record, inside) = self.split_at_record(path);
         let (mut now, mut children) = (Path::from(record), self.node_at(record));
-        for mut key in inside.iter().cloned() {
+        let mut is_restored_by_others = false;
+        for (depth, mut key) in (record.len()..).zip(inside.iter().cloned()) {
             if let Some(name) = key.name.as_str().filter(|_| key.ty != ContainerType::Generation) {
                 let (current, then) = (Generation::current(children, name), key.name.generation());
                 if current != then && current.continues(then) {
@@ -67,10 +68,21 @@ impl State {
                     let is_own = !self.is_shared(&now.child(Key::generation_of(name)), &[self.author]);
                     if is_own || self.first_visible(&now, &restored).is_some() {
                         key.name = restored;
+                        is_restored_by_others |= !is_own;
                     }
                 }
             }
             children = children.and_then(|children| children.child(&key));
+            let is_around_target = depth + 1 < path.depth();
+            let was_left_behind = || self.is_visible(&Path::from(&path.keys()[..=depth]));
+            // That replica has restored only what it had seen. Any other object on the way would be created in part.
+            if is_restored_by_others
+                && is_around_target
+                && self.first_visible(&now, &key.name).is_none()
+                && was_left_behind()
+            {
+                return path.clone();
+            }
             now.push(key);
         }
         now

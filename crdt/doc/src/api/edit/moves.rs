@@ -145,6 +145,20 @@ impl Place<'_> {
         self.at_node(parent).keep_under_key();
     }
 
+    /// Like [`keep_parent`](Self::keep_parent), and drops the values of other types that the parent hides. One of those
+    /// would otherwise take its key as soon as it is empty.
+    #[cfg(feature = "serde")]
+    pub(crate) fn keep_parent_in_view(&mut self) {
+        self.enable_moves();
+        let nodes = self.nodes();
+        let Some(Slot { parent, .. }) = nodes.shown_in(self.node) else { return };
+        let Some(map) = nodes.parent(parent).filter(|_| !nodes.is_away(parent)) else { return };
+        let Key { name, ty } = nodes.key(parent).clone();
+        if let Some(key) = name.as_str() {
+            self.at_node(map).create_key(key, ty);
+        }
+    }
+
     /// Keeps this map or list while it is empty. The root, list elements and guests need nothing for that.
     fn keep_under_key(&mut self) {
         let is_under_key = self.node != NodeIdx::ROOT && self.key().item_name().is_none();

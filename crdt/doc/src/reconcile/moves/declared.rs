@@ -255,7 +255,9 @@ impl<'a> Write<'a> {
         let Some(home) = self.home(map, &[]).filter(|_| found.move_from(value).is_some()) else {
             return false;
         };
-        map.0.at(&home).trash();
+        let mut record = map.0.at(&home);
+        record.keep_parent_in_view();
+        record.trash();
         true
     }
 
@@ -415,7 +417,7 @@ impl<'a> Write<'a> {
         }
 
         let place = map.container_at(&self.place);
-        replace_earlier_copies(map, &self.records, self.start, (place, &|| self.reader?(replaced?)))?;
+        replace_earlier_copies(map, &self.records, self.start, (place, replaced), self.reader)?;
         for (home, id) in homes {
             map.0.new_records_mut().add(home, id);
         }

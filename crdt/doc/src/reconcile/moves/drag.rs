@@ -8,14 +8,15 @@ use std::cell::LazyCell;
 use crdt_core::context::DotRanges;
 use crdt_core::{Dot, Span};
 
+use super::declared;
 use super::namesakes::Namesakes;
 use super::records::Records;
 use super::revival::{TrashIndex, is_copy_of, is_edited, keep_unseen, replace_copy, would_gain_fields};
-use super::unread::keep_unread;
+use super::unread::{Reader, keep_unread};
 use crate::api::doc::new_records::NewRecord;
 use crate::api::edit::MapMut;
 use crate::reconcile::shape::Shape;
-use crate::reconcile::write::{Mode, write_node};
+use crate::reconcile::write::Mode;
 use crate::state::State;
 use crate::state::path::Path;
 use crate::value::Value;
@@ -23,12 +24,13 @@ use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
 
 /// Puts each record that a write has deleted in place of the copy that an earlier write has made of it. `start` is the
-/// last event before the write, and `read_old` gives what the app reads from the value that it has replaced at `place`.
+/// last event before the write, which has `replaced` a value at `place`.
 pub(super) fn replace_earlier_copies(
     map: &mut MapMut<'_>,
     records: &Records,
     start: Dot,
-    (place, read_old): (Option<Path>, &dyn Fn() -> Option<Value>),
+    (place, replaced): (Option<Path>, Option<&Value>),
+    reader: Option<Reader<'_>>,
 ) -> Result<(), ValueError> {
     let state = map.0.state();
     let events = Span { replica: start.replica, after: start.seq, to: state.next_event(0).seq };
@@ -38,7 +40,7 @@ pub(super) fn replace_earlier_copies(
     }
     let ids = trash.ids(state, &records.shape().id_fields());
     let copies = map.0.new_records();
-    let reading = LazyCell::new(read_old);
+    let reading = LazyCell::new(|| reader?(replaced?));
     let read = LazyCell::new(|| reading.as_ref().map(|reading| Namesakes::of(reading, records)));
     let nodes = state.nodes();
     let written = place.and_then(|place| nodes.number_at(&place));
@@ -94,10 +96,17 @@ pub(super) fn replace_earlier_copies(
 
     let document = map.0.state().value();
     let shown = Namesakes::of(&document, records);
-    for (copy, original, id, new) in drags {
-        if !shown.exceed(1, &id, &new) && replace_copy(&mut map.0, &copy, &original).is_some() {
-            write_node(&mut MapMut(map.0.at(&original)), &[], new, &Shape::new(), Mode::Reconcile)?;
+    for (copy, original, id, mut new) in drags {
+        // The app may have changed the copy. Only its shape sends removed records to the trash, and notes a new variant.
+        let old_keys = replaced.and_then(|replaced| records.find(&[], replaced, &id));
+        let shape = old_keys.map_or_else(|| Shape::new().declared(), |keys| records.shape().below(&keys));
+        let fits = shape.clone().lenient().apply_at(&mut new, &Vec::new).is_ok();
+        if !fits || shown.exceed(1, &id, &new) || replace_copy(&mut map.0, &copy, &original).is_none() {
+            continue;
         }
+        let mut record = MapMut(map.0.at(&original));
+        let stored = record.value();
+        declared::write(&mut record, &[], (Some(&stored), new), &shape, Mode::Reconcile, None)?;
     }
     Ok(())
 }

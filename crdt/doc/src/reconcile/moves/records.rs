@@ -91,6 +91,14 @@ impl Records {
         has_part(&[], value, &Found::default(), &|keys, part| self.is_record(keys, part))
     }
 
+    /// The keys of the first record with an id, in the value at some keys.
+    pub(super) fn find(&self, keys: &[String], value: &Value, id: &Value) -> Option<Vec<String>> {
+        if self.id(value).is_some_and(|(_, other)| other == id) && self.is_record(keys, value) {
+            return Some(keys.to_vec());
+        }
+        children(keys, value).iter().find_map(|(keys, child)| self.find(keys, child, id))
+    }
+
     /// The records that move, within the value or to the trash. The document still shows `old`.
     pub(super) fn search<'a>(&self, state: &State, old: &'a Value, new: &'a Node) -> Found<'a> {
         // Most writes move nothing, and need not read the document.

@@ -127,7 +127,10 @@ pub(crate) fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
         Node::Scalar(Scalar::Str(text), ScalarKind::Text) => map.create_text(key).insert(0, text),
         Node::Scalar(scalar, kind) => leaf::create_scalar(map, key, scalar, *kind),
         Node::List(items, _) if items.is_empty() => _ = map.create_list(key),
-        Node::List(items, ListKind::Set) => leaf::create_set(map, key, items),
+        Node::List(items, ListKind::Set) => {
+            map.0.unkeep_on_undo(key, ContainerType::List);
+            leaf::create_set(map, key, items);
+        }
         Node::List(items, _) => {
             map.0.unkeep_on_undo(key, ContainerType::List);
             list::fill(&mut map.list(key), items);
@@ -158,7 +161,8 @@ pub(crate) fn replace(map: &mut MapMut<'_>, key: &str, new: &Node) {
     let is_whole = match new {
         Node::Map(_, Absent::Keep { .. }, _) => true,
         Node::Map(_, Absent::Known(intent), _) if !intent.is_collection => true,
-        _ => new.is_indivisible(),
+        // Other apps may read a JSON object with an id as a struct.
+        _ => new.is_indivisible() || first_id_field(new).is_some() && map.0.state().is_declared(),
     };
     if shown.is_none() && !is_plain && is_whole {
         map.0.delete_key_on_undo(key);

@@ -48,13 +48,24 @@ impl Place<'_> {
         if nodes.guest(self.node, &name).is_some_and(|guest| nodes.key(guest).ty == ty) {
             return;
         }
-        // An undo may have restored a value in the slot that a record has left.
-        let is_vacant_slot =
-            nodes.is_reserved(self.node, &name) && self.view().first_visible(&name).is_none();
-        if is_vacant_slot || nodes.record_stored_at(self.node, &name, ty).is_some() {
-            // All replicas choose the same one, so what they create there merges, as under a new key.
-            self.renew(key, Generation::greatest(Some(self.node()), key).deleted());
+        if !self.belongs_to_record(&name, ty) {
+            return;
         }
+        // All replicas choose the same one, so what they create there merges, as under a new key.
+        let mut next = Generation::greatest(Some(self.node()), key).deleted();
+        // If an undo has gone back to an earlier generation, the later ones may store records too. The last has no successor.
+        while self.belongs_to_record(&Name::in_generation(key, next), ty) && next.deleted() > next {
+            next = next.deleted();
+        }
+        self.renew(key, next);
+    }
+
+    /// Whether a generation of a key of this map is the home or an empty slot of a record that is elsewhere.
+    fn belongs_to_record(&self, name: &Name, ty: ContainerType) -> bool {
+        let nodes = self.nodes();
+        // An undo may have restored a value in the slot that a record has left.
+        let is_vacant_slot = nodes.is_reserved(self.node, name) && self.view().first_visible(name).is_none();
+        is_vacant_slot || nodes.record_stored_at(self.node, name, ty).is_some()
     }
 
     /// Starts a generation of an empty key for the record with an id. Two records that users create under one key then
