@@ -142,6 +142,20 @@ need_targets() {
     done
 }
 
+# cargo_for TARGET CRATES SUBCOMMAND ARGUMENT...: runs Cargo for a rare target. Some mirrors of rustup lack its standard library,
+# whose CRATES are then compiled from their source.
+cargo_for() {
+    local target=$1 crates=$2 subcommand=$3
+    shift 3
+    if need_targets "$target" 2>/dev/null; then
+        cargo "$subcommand" --target "$target" "$@"
+    else
+        echo "rustup has no library for $target, so it is compiled"
+        rustup component add rust-src
+        RUSTC_BOOTSTRAP=1 cargo "$subcommand" --target "$target" -Z build-std="$crates" "$@"
+    fi
+}
+
 # last LINES COMMAND...: prints the last lines of the output. If the command fails, prints all of it and fails the run.
 last() {
     local lines=$1 log
