@@ -17,8 +17,10 @@ test('the three laws hold for generated schemas', context => {
   // Timestamps decide between concurrent writes, so each run sets the clock.
   context.mock.timers.enable({ apis: ['Date'] })
   const setTime = time => context.mock.timers.setTime(time)
+  const violations = []
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     const violation = checkSeed(seed, setTime)
-    assert.ok(violation === undefined, `seed ${seed}: ${violation}`)
+    if (violation !== undefined) violations.push(`seed ${seed}: ${violation}`)
   }
+  assert.ok(violations.length === 0, violations.join('\n'))
 })

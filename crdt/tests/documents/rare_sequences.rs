@@ -123,3 +123,14 @@ fn undoing_the_creation_of_an_object_with_an_id_leaves_no_part_of_it() {
     assert_eq!(json!(a.value()), json!({"roles": {}}));
     assert_eq!(losers(&a, Rule::RemovalWins), ["Buy paint"]);
 }
+
+#[test]
+fn undoing_the_creation_of_a_counter_removes_it_after_a_reset() {
+    let (mut doc, _) = start(&json!({"ideas": {}}), &Shape::new());
+    let mut undo = undo_manager(&mut doc);
+    doc.transact(1_000, |tx| tx.map("ideas").map("first").counter("votes").add(2));
+    doc.transact(2_000, |tx| tx.map("ideas").map("first").counter("votes").reset());
+    undo.undo(&mut doc, 3_000);
+    undo.undo(&mut doc, 4_000);
+    assert_eq!(json!(doc.value()), json!({"ideas": {}}));
+}

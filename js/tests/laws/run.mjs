@@ -187,6 +187,8 @@ export class Run {
     if (edit === 'cut') user.clipboard = { value: old, path, route: route(before.value, path) }
     if (edit === 'copy') ledger.allowCopy(value)
     if (['cut', 'copy', 'add', 'take'].includes(edit)) return
+    // Without an id, another variant is another value.
+    if (edit === 'convert' && value.id === undefined) ledger.allowCopy(value)
 
     if (edit === 'paste' || from !== undefined) {
       ledger.allowMove(from === undefined ? user.clipboard.route : route(before.value, from), route(after, written))

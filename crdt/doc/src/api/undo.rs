@@ -18,6 +18,7 @@ use crate::changes::undo::removed_fields::drop_removed_fields;
 use crate::changes::undo::shared::{Direction, SharedRecords};
 use crate::changes::undo::subject::UndoSubject;
 use crate::changes::undo::{Step, UndoLog, UndoOptions};
+use crate::graph::derived::Purpose;
 use crate::state::container::Container;
 use crate::state::gc::is_expired;
 use crate::state::generation::Generation;
@@ -326,7 +327,10 @@ fn dispatch(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         }
         Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
             let Some(Container::Counter(counter)) = place.container() else { return };
-            let is_own = counter.by_replica().all(|(author, _)| ids.authors().contains(&author));
+            // A reset has no author, and only takes away what is there.
+            let is_reset = |author| Purpose::of(author) == Some(Purpose::Reset);
+            let is_own =
+                counter.by_replica().all(|(author, _)| ids.authors().contains(&author) || is_reset(author));
             if counter.get() == 0 && is_own {
                 place.clear();
             }
