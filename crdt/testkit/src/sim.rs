@@ -714,8 +714,10 @@ mod tests {
     fn after_faults_edits_take_the_fastest_paths_again() {
         on_each(&[Topology::Grid, Topology::Random, Topology::Regular4], |topology| {
             let latency_ms = (5, 60);
+            // At 50 ms, each of the ten writers would be in step with the announcements, which come at fixed moments. The
+            // same end of a link would then always announce first, and the other could never show that it is faster.
             let plan =
-                Plan { topology, edits: 1_000, every_ms: 50, churn_s: 0, latency_ms, ..Plan::default() };
+                Plan { topology, edits: 1_000, every_ms: 47, churn_s: 0, latency_ms, ..Plan::default() };
             let calm = run(&plan, |_| ()).unwrap().calm;
             assert!(calm.stretch <= 1.02 && calm.copies <= 1.02, "{topology:?}: {calm:?}");
         });
