@@ -12,7 +12,7 @@ use std::mem::replace;
 use crdt_core::Dot;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 
-use super::drag::replace_earlier_copies;
+use super::drag::drags_from_earlier_copies;
 use super::namesakes::Namesakes;
 use super::records::{NewRecord, Records};
 use super::relocation;
@@ -131,6 +131,13 @@ pub(crate) fn delete(
     let is_trashed = write.trash(map, value);
     write.finish(map, None, Some(value))?;
     Ok(is_trashed)
+}
+
+/// Changes the record at `home` to a value. `shape` is that of the record.
+fn reconcile_record(map: &mut MapMut<'_>, home: &Path, value: Node, shape: &Shape) -> Result<(), ValueError> {
+    let mut record = MapMut(map.0.at(home));
+    let stored = record.value();
+    write(&mut record, &[], (Some(&stored), value), shape, Mode::Reconcile, None).map(drop)
 }
 
 /// Makes an object replace one with another id as a whole, so that it gets none of the concurrent edits of that.
@@ -403,21 +410,17 @@ impl<'a> Write<'a> {
             } else {
                 value = written;
             }
-            let mut record = MapMut(map.0.at(&home));
-            let stored = record.value();
-            write(
-                &mut record,
-                &[],
-                (Some(&stored), value),
-                &self.records.shape().below(&inner),
-                Mode::Reconcile,
-                None,
-            )?;
+            reconcile_record(map, &home, value, &self.records.shape().below(&inner))?;
             returned.push(self.keys_to(&inner));
         }
 
         let place = map.container_at(&self.place);
-        replace_earlier_copies(map, &self.records, self.start, (place, replaced), self.reader)?;
+        for drag in drags_from_earlier_copies(map, &self.records, self.start, (place, replaced), self.reader)
+        {
+            if replace_copy(&mut map.0, &drag.copy, &drag.original).is_some() {
+                reconcile_record(map, &drag.original, drag.value, &drag.shape)?;
+            }
+        }
         for (home, id) in homes {
             map.0.new_records_mut().add(home, id);
         }

@@ -1,4 +1,4 @@
-//! Completes a drag that has written its new list first, and removes the original only afterwards.
+//! Recognizes a drag that has written its new list first, and removes the original only afterwards.
 //!
 //! Nothing in the two writes says that they belong together, and two records may have one id by design. So the
 //! original takes the place of its copy only if the copy is still just that.
@@ -8,35 +8,41 @@ use std::cell::LazyCell;
 use crdt_core::context::DotRanges;
 use crdt_core::{Dot, Span};
 
-use super::declared;
 use super::namesakes::Namesakes;
 use super::records::Records;
-use super::revival::{TrashIndex, is_copy_of, is_edited, keep_unseen, replace_copy, would_gain_fields};
+use super::revival::{TrashIndex, is_copy_of, is_edited, keep_unseen, would_gain_fields};
 use super::unread::{Reader, keep_unread};
 use crate::api::doc::new_records::NewRecord;
 use crate::api::edit::MapMut;
 use crate::reconcile::shape::Shape;
-use crate::reconcile::write::Mode;
 use crate::state::State;
 use crate::state::path::Path;
 use crate::value::Value;
-use crate::value::convert::ValueError;
 use crate::value::convert::node::Node;
 
-/// Puts each record that a write has deleted in place of the copy that an earlier write has made of it. `start` is the
-/// last event before the write, which has `replaced` a value at `place`.
-pub(super) fn replace_earlier_copies(
-    map: &mut MapMut<'_>,
+/// A deleted record that is to take the place of its copy.
+pub(super) struct Drag {
+    pub(super) copy: Path,
+    pub(super) original: Path,
+    /// What the original is to hold, because the app may have changed the copy.
+    pub(super) value: Node,
+    pub(super) shape: Shape,
+}
+
+/// Finds each record that a write has deleted, and of which an earlier write has made a copy. `start` is the last event
+/// before the write, which has `replaced` a value at `place`.
+pub(super) fn drags_from_earlier_copies(
+    map: &MapMut<'_>,
     records: &Records,
     start: Dot,
     (place, replaced): (Option<Path>, Option<&Value>),
     reader: Option<Reader<'_>>,
-) -> Result<(), ValueError> {
+) -> Vec<Drag> {
     let state = map.0.state();
     let events = Span { replica: start.replica, after: start.seq, to: state.next_event(0).seq };
     let mut trash = TrashIndex::new(state, state.nodes().moved_by(&DotRanges::of(events)));
     if trash.is_empty() {
-        return Ok(());
+        return Vec::new();
     }
     let ids = trash.ids(state, &records.shape().id_fields());
     let copies = map.0.new_records();
@@ -49,7 +55,7 @@ pub(super) fn replace_earlier_copies(
             .number_at(copy)
             .is_some_and(|copy| nodes.shown_upwards(copy).any(|above| Some(above) == written))
     };
-    let mut drags = Vec::new();
+    let mut candidates = Vec::new();
     for (age, copy) in copies.iter().enumerate().filter(|(_, copy)| copy.may_have(&ids)) {
         let Some(value) = state.value_of(&copy.home).filter(|_| state.shows(&copy.home)) else { continue };
         let mut new = Node::of_value(&value);
@@ -87,28 +93,26 @@ pub(super) fn replace_earlier_copies(
         let is_whole = read_original().is_some_and(|read| is_copy(&read))
             || !would_gain_fields(&new, &stored, records.shape());
         if is_whole && (is_one_action || is_copy_of(&new, &stored)) {
-            drags.push((copy.home.clone(), original, id.1.clone(), new));
+            candidates.push((copy.home.clone(), original, id.1.clone(), new));
         }
     }
-    if drags.is_empty() {
-        return Ok(());
+    if candidates.is_empty() {
+        return Vec::new();
     }
 
-    let document = map.0.state().value();
+    let document = state.value();
     let shown = Namesakes::of(&document, records);
-    for (copy, original, id, mut new) in drags {
+    let mut drags = Vec::new();
+    for (copy, original, id, mut value) in candidates {
         // The app may have changed the copy. Only its shape sends removed records to the trash, and notes a new variant.
         let old_keys = replaced.and_then(|replaced| records.find(&[], replaced, &id));
         let shape = old_keys.map_or_else(|| Shape::new().declared(), |keys| records.shape().below(&keys));
-        let fits = shape.clone().lenient().apply_at(&mut new, &Vec::new).is_ok();
-        if !fits || shown.exceed(1, &id, &new) || replace_copy(&mut map.0, &copy, &original).is_none() {
-            continue;
+        let fits = shape.clone().lenient().apply_at(&mut value, &Vec::new).is_ok();
+        if fits && !shown.exceed(1, &id, &value) {
+            drags.push(Drag { copy, original, value, shape });
         }
-        let mut record = MapMut(map.0.at(&original));
-        let stored = record.value();
-        declared::write(&mut record, &[], (Some(&stored), new), &shape, Mode::Reconcile, None)?;
     }
-    Ok(())
+    drags
 }
 
 /// Whether the copy holds nothing that its plain value lacks, and this replica has edited neither record since.
