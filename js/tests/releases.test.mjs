@@ -11,8 +11,8 @@ import { Random } from './doc/random.mjs'
 /** Set SEEDS to search for longer, and FIRST_SEED to search elsewhere. */
 const SEEDS = Number(process.env.SEEDS ?? 40)
 const FIRST_SEED = Number(process.env.FIRST_SEED ?? 0)
-/** In these runs, a log meets a set, is dragged to a list with another schema, or is part of a record that stands for a string. */
-const LOG_SEEDS = [73, 889, 679]
+/** In these runs, a log meets a set or is dragged to a list with another schema, or a record that stands for a string is dragged. */
+const LOG_SEEDS = [73, 889, 679, 1799500391, 1799500461, 1799500755]
 
 const CHOICES = ['low', 'high', 'critical']
 const word = n => `w${String(n).padStart(4, '0')}.`

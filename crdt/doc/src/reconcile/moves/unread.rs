@@ -3,6 +3,7 @@
 //! Say that a later release has stored the severity "critical", which this one reads as "low". The app pastes "low", but
 //! has not changed it. So the pasted value is compared with what the app would read from the original.
 
+use super::revival::is_copy_of;
 use crate::reconcile::changes;
 use crate::reconcile::shape::Shape;
 use crate::value::Value;
@@ -32,6 +33,7 @@ pub(super) fn keep_unread(written: &mut Node, read: &Value, stored: &Value, shap
                 let kept = if is_unchanged(field, read) {
                     stored
                 } else {
+                    restore_stand_ins(field, read, stored);
                     &changes::apply_as_read(stored, &before, field)
                 };
                 *field = Node::of_value(kept);
@@ -41,6 +43,33 @@ pub(super) fn keep_unread(written: &mut Node, read: &Value, stored: &Value, shap
             None if field.to_value() == *read => _ = fields.remove(key),
             None => {}
         }
+    }
+}
+
+/// JavaScript reads a list element of another type as a record with default values, and writes that without its empty logs
+/// and flags. If the app has left such a record alone, this makes it equal to what was read, so that the stored element stays.
+fn restore_stand_ins(written: &mut Node, read: &Value, stored: &Value) {
+    match (&mut *written, read, stored) {
+        (Node::Map(entries, ..), Value::Map(read), Value::Map(stored)) => {
+            for (key, entry) in entries {
+                if let Some((read, stored)) = read.get(key).zip(stored.get(key)) {
+                    restore_stand_ins(entry, read, stored);
+                }
+            }
+        }
+        (Node::List(elements, _), Value::List(read), Value::List(stored)) => {
+            let versions = read.iter().zip(stored);
+            for (element, (read, stored)) in elements.iter_mut().zip(versions) {
+                restore_stand_ins(element, read, stored);
+            }
+        }
+        (Node::Map(..), Value::Map(_), _) => {
+            let stand_in = Node::of_value(read);
+            if is_copy_of(&stand_in, &written.to_value()) {
+                *written = stand_in;
+            }
+        }
+        _ => {}
     }
 }
 
