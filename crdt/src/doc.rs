@@ -53,8 +53,3 @@ pub use crdt_doc::{
 #[cfg(feature = "sync")]
 #[doc(inline)]
 pub use crdt_interop::{AnyDoc, EditError, Rollback, TentativeEdit};
-
-// The former names of the types of a rebase.
-#[allow(deprecated)]
-#[doc(no_inline)]
-pub use crdt_doc::{Rescue, Rescued, RescuedEdit};

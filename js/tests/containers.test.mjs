@@ -67,7 +67,7 @@ test('each leaf merges by its rule', () => {
   }
   const doc = concurrently(start, edit(true, 2), edit(false, -5))
   assert.deepEqual([doc.counter('votes').value, doc.max('best').value, doc.min('least').value], [-3, 2, -5])
-  assert.deepEqual([[...doc.log('events')].sort(), doc.multiValue('colour').values.sort()], [[-5, 2], [-5, 2]])
+  assert.deepEqual([[...doc.log('events')].sort(), doc.multiValue('colour').toJSON().sort()], [[-5, 2], [-5, 2]])
   assert.deepEqual([[...doc.set('tags')], doc.set('tags').size, doc.set('tags').has('x')], [['x'], 1, true])
   assert.deepEqual([doc.removeWinsSet('members').size, doc.removeWinsSet('members').has('x')], [0, false])
   assert.deepEqual([doc.flag('done').value, doc.disableWinsFlag('consent').value], [true, false])

@@ -82,8 +82,6 @@ pub use sync_daemon_store::internal::embedded::Compaction;
 pub use sync_daemon_store::internal::error::{PeerError, StartError};
 pub use sync_daemon_store::internal::platform::wall_clock_ms;
 pub use sync_daemon_store::internal::storage::trimming::Trimmed;
-#[allow(deprecated)]
-pub use sync_daemon_store::internal::version_token::{BadToken, Token};
 pub use sync_daemon_store::internal::version_token::{BadVersionToken, VersionToken};
 #[cfg(feature = "simulation")]
 pub use sync_daemon_store::simulation;

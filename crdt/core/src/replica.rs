@@ -328,12 +328,6 @@ impl<T: DotStore> Replica<T> {
         }
     }
 
-    /// The former name of [`collect_garbage`](Self::collect_garbage).
-    #[deprecated(since = "0.4.0", note = "use `collect_garbage`")]
-    pub fn forget(&mut self, stable: &VersionVector) {
-        self.collect_garbage(stable);
-    }
-
     /// Joins the effects of other events.
     ///
     /// A removal can arrive before the event it removes. That event is then never shown, but it does not

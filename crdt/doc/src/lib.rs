@@ -76,15 +76,3 @@ pub use value::convert::{Unfit, ValueError, ValueErrorKind};
 #[cfg(feature = "proptest")]
 pub use value::strategy;
 pub use value::{Scalar, Value};
-
-/// The former name of [`Rebase`].
-#[deprecated(since = "0.4.0", note = "use `Rebase`")]
-pub type Rescue = Rebase;
-
-/// The former name of [`RebasedEdit`].
-#[deprecated(since = "0.4.0", note = "use `RebasedEdit`")]
-pub type RescuedEdit = RebasedEdit;
-
-// A former name. A deprecated alias would keep programs from importing the variants through it.
-#[doc(no_inline)]
-pub use RebasedChange as Rescued;

@@ -49,18 +49,6 @@ impl DocId {
         part(self.name_hash())
     }
 
-    /// The former name of [`name_hash`](Self::name_hash).
-    #[deprecated(since = "0.4.0", note = "use `name_hash`")]
-    pub fn place(&self) -> u64 {
-        self.name_hash()
-    }
-
-    /// The former name of [`bucket`](Self::bucket).
-    #[deprecated(since = "0.4.0", note = "use `bucket`")]
-    pub fn part(&self) -> u64 {
-        self.bucket()
-    }
-
     /// The id of the document that gets this one's name if that is [used again](crate::Node::reuse_name). Returns `None`
     /// if the name is too long to have one.
     ///

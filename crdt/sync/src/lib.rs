@@ -116,26 +116,5 @@ pub const MAX_TRANSFER: usize = 64 << 20;
 /// Milliseconds since any fixed moment; only differences matter.
 pub type Millis = u64;
 
-/// The former name of [`Lane`].
-#[deprecated(since = "0.4.0", note = "use `Lane`")]
-pub type Shard = Lane;
-
-/// The former name of [`Offloaded`].
-#[deprecated(since = "0.4.0", note = "use `Offloaded`")]
-pub type Lent<D> = Offloaded<D>;
-
-/// The former name of [`Deleted`].
-#[deprecated(since = "0.4.0", note = "use `Deleted`")]
-pub type Tombstone = Deleted;
-
-// A former name. A deprecated alias would keep programs from importing the variants through it.
-#[doc(no_inline)]
-pub use QueryTarget as Whom;
-
-// A former name. A deprecated alias would keep programs from importing the variants through it.
-#[cfg(feature = "testkit")]
-#[doc(no_inline)]
-pub use InjectedBug as Planted;
-
 #[doc(hidden)] // the paths of release 0.3.0
 pub use internal::*;

@@ -133,22 +133,6 @@ fn digest(estimate: Option<Estimate>) -> usize {
     size(&Frame::Digest(Digest { hash: [0; 16], cursor: 0, estimate }))
 }
 
-/// The former name of [`Total`].
-#[deprecated(since = "0.4.0", note = "use `Total`")]
-pub type RangeFingerprint = Total;
-
-/// The former name of [`simulate`].
-#[deprecated(since = "0.4.0", note = "use `simulate`")]
-pub fn rehearse(a: &Index, b: &Index) -> (Vec<Item>, Vec<Item>, Cost) {
-    simulate(a, b)
-}
-
-/// The former name of [`simulate_sketch`].
-#[deprecated(since = "0.4.0", note = "use `simulate_sketch`")]
-pub fn rehearse_sketch(a: &Sketch, b: &Sketch) -> Option<Cost> {
-    simulate_sketch(a, b)
-}
-
 #[cfg(test)]
 mod tests {
     use std::ops::RangeInclusive;

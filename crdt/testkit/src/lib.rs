@@ -131,15 +131,3 @@ pub use story::{BadReplay, Counterexample, ReplayError};
 pub use subject::Subject;
 pub use tester::test;
 pub use two_builds::TwoBuilds;
-
-/// The former name of [`TaggedOp`].
-#[deprecated(since = "0.4.0", note = "use `TaggedOp`")]
-pub type OnItsWay<O> = TaggedOp<O>;
-
-/// The former name of [`ExhaustiveReport`].
-#[deprecated(since = "0.4.0", note = "use `ExhaustiveReport`")]
-pub type Exhausted = ExhaustiveReport;
-
-/// The former name of [`Counterexample`].
-#[deprecated(since = "0.4.0", note = "use `Counterexample`")]
-pub type Story = Counterexample;

@@ -16,7 +16,6 @@ mod damaged_files;
 mod defaults;
 mod deleted_records;
 mod delta_sizes;
-mod deprecated;
 mod erasure;
 mod exhaustive;
 mod forged_edits;

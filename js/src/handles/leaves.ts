@@ -150,11 +150,6 @@ export class LogHandle<Entry extends Scalar | Date = Scalar> extends CollectionH
 
 /** A register that keeps all concurrent writes until the next one. */
 export class MultiValueHandle<Entry extends Scalar | Date = Scalar> extends CollectionHandle<Entry> {
-  /** @deprecated Use `toJSON()`, as for sets and logs. It returns the same array of values. */
-  get values(): Entry[] {
-    return this.toJSON()
-  }
-
   set(value: Entry): void {
     const checked = this.type.check(value, 'value') as Scalar
     this.engine.transact(() => {

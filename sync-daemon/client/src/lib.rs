@@ -67,8 +67,6 @@ pub use sync_daemon_engine::internal::status::{PeerStatus, Phase, Progress};
 pub use sync_daemon_engine::internal::store_handle::DroppedEdits;
 pub use sync_daemon_engine::internal::write_concern::{Outcome, WriteConcern};
 pub use sync_daemon_store::internal::error::{PeerError, StartError};
-#[allow(deprecated)]
-pub use sync_daemon_store::internal::version_token::{BadToken, Token};
 pub use sync_daemon_store::internal::version_token::{BadVersionToken, VersionToken};
 
 pub use crate::client::Client;

@@ -158,15 +158,6 @@ impl Documents {
         found.await?
     }
 
-    /// The former name of [`rebase`](Self::rebase).
-    ///
-    /// # Errors
-    /// Those of that method.
-    #[deprecated(since = "0.4.0", note = "use `rebase`")]
-    pub async fn rescue(&self, doc: &DocId) -> Result<Option<Rebase>, PeerError> {
-        self.rebase(doc).await
-    }
-
     /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
     ///
     /// Concurrent edits are deleted too, and the name stays taken until it is [reused](Self::reuse_name). Returns the

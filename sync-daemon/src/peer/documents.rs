@@ -583,15 +583,6 @@ impl Peer {
         self.documents().rebase(doc).await
     }
 
-    /// The former name of [`rebase`](Self::rebase).
-    ///
-    /// # Errors
-    /// Those of that method.
-    #[deprecated(since = "0.4.0", note = "use `rebase`")]
-    pub async fn rescue(&self, doc: &DocId) -> Result<Option<Rebase>, PeerError> {
-        self.rebase(doc).await
-    }
-
     /// Sets this peer's presence in a document: ephemeral data of up to 128 KiB, such as a user's name and
     /// cursor. `None` removes it.
     ///

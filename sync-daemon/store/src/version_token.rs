@@ -40,14 +40,6 @@ pub struct VersionToken {
 #[non_exhaustive]
 pub struct BadVersionToken;
 
-/// The former name of [`VersionToken`].
-#[deprecated(since = "0.4.0", note = "use `VersionToken`")]
-pub type Token = VersionToken;
-
-/// The former name of [`BadVersionToken`].
-#[deprecated(since = "0.4.0", note = "use `BadVersionToken`")]
-pub type BadToken = BadVersionToken;
-
 impl VersionToken {
     /// A token whose text is under 1 KiB. If the heads of the version do not fit, the text is a summary of it.
     /// That takes a document's whole version, since earlier events would satisfy the summary of a part.

@@ -136,10 +136,6 @@ pub enum LeaseError {
     Gap(ReplicaId),
 }
 
-// A former name. A deprecated alias would keep programs from importing the variants through it.
-#[doc(no_inline)]
-pub use LeaseError as NotLeased;
-
 messages! { LeaseError {
     Self::Out(replica) => "replica {} was evicted, so nothing was applied; it must copy the document, rebase its \
         unsent edits and join under a new id" with replica.short(),
@@ -328,12 +324,6 @@ impl Leases {
     /// During a network partition, only one side should retire members.
     pub fn retire(&mut self, member: ReplicaId) -> bool {
         self.rows.contains_key(&member) && self.out.insert(member)
-    }
-
-    /// The former name of [`is_evicted`](Self::is_evicted).
-    #[deprecated(since = "0.4.0", note = "use `is_evicted`")]
-    pub fn is_out(&self, replica: ReplicaId) -> bool {
-        self.is_evicted(replica)
     }
 
     /// Whether a replica, which may be this one, has been evicted.

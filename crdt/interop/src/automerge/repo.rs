@@ -404,12 +404,6 @@ impl Session {
         self.docs.entry(id.clone()).or_default().exchange.set_read_only();
     }
 
-    /// The former name of [`set_read_only`](Self::set_read_only).
-    #[deprecated(since = "0.4.0", note = "use `set_read_only`")]
-    pub fn only_tell(&mut self, id: &DocId) {
-        self.set_read_only(id);
-    }
-
     /// Returns the sync message that delivers a document's latest changes, if the client needs them. As with
     /// [`reply`](Self::reply), the message counts as sent.
     ///

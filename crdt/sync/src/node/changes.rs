@@ -99,12 +99,6 @@ impl<D: Document> Node<D> {
         self.offload.lend(id, &mut self.docs)
     }
 
-    /// The former name of [`offload`](Self::offload).
-    #[deprecated(since = "0.4.0", note = "use `offload`")]
-    pub fn lend(&mut self, id: &DocId) -> Option<Offloaded<D>> {
-        self.offload(id)
-    }
-
     /// The next document with a slow delta, after [`Output::Aside`]. Call [`Offloaded::work`] on it, and give
     /// it back.
     ///
@@ -139,12 +133,6 @@ impl<D: Document> Node<D> {
     /// ```
     pub fn next_offloaded(&mut self) -> Option<Offloaded<D>> {
         self.offload.next_ready()
-    }
-
-    /// The former name of [`next_offloaded`](Self::next_offloaded).
-    #[deprecated(since = "0.4.0", note = "use `next_offloaded`")]
-    pub fn next_aside(&mut self) -> Option<Offloaded<D>> {
-        self.next_offloaded()
     }
 
     /// Takes an offloaded document back, stores and sends its new events, and continues with everything that

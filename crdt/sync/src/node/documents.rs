@@ -86,12 +86,6 @@ impl<D: Document> Node<D> {
         self.docs.index().len()
     }
 
-    /// The former name of [`doc_count`](Self::doc_count).
-    #[deprecated(since = "0.4.0", note = "use `doc_count`")]
-    pub fn written(&self) -> usize {
-        self.doc_count()
-    }
-
     /// A hash over all documents and their versions. A store can keep it to recognize this state later.
     pub fn fingerprint(&self) -> u64 {
         self.docs.index().fingerprint()
@@ -130,22 +124,10 @@ impl<D: Document> Node<D> {
         self.docs.get(id)?.refused_snapshot()
     }
 
-    /// The former name of [`refused_snapshot`](Self::refused_snapshot).
-    #[deprecated(since = "0.4.0", note = "use `refused_snapshot`")]
-    pub fn ahead(&self, id: &DocId) -> Option<&Delta> {
-        self.refused_snapshot(id)
-    }
-
     /// What is held back because its time has not come: the document, the author, and the author's latest
     /// stamp.
     pub fn held_back(&self) -> impl Iterator<Item = (&DocId, ReplicaId, Hlc)> {
         self.clock_skew.iter()
-    }
-
-    /// The former name of [`held_back`](Self::held_back).
-    #[deprecated(since = "0.4.0", note = "use `held_back`")]
-    pub fn early(&self) -> impl Iterator<Item = (&DocId, ReplicaId, Hlc)> {
-        self.held_back()
     }
 }
 
@@ -190,12 +172,6 @@ impl<D: Document> Node<D> {
         self.docs.add_evicted(id, kind, version);
     }
 
-    /// The former name of [`add_evicted`](Self::add_evicted).
-    #[deprecated(since = "0.4.0", note = "use `add_evicted`")]
-    pub fn park(&mut self, id: DocId, kind: Kind, version: VersionVector) {
-        self.add_evicted(id, kind, version);
-    }
-
     /// Does the same as [`add_evicted`](Self::add_evicted) for all documents of the [`Catalogue`] at once, from the total
     /// of each [bucket](DocId::bucket), so that starting takes the same time however many there are. The
     /// totals must cover the documents that the node carries. A member of a
@@ -207,12 +183,6 @@ impl<D: Document> Node<D> {
         sketch: Option<Sketch>,
     ) {
         self.docs.add_all_evicted(totals, sketch.filter(|sketch| Some(sketch.fleet()) == self.config.fleet));
-    }
-
-    /// The former name of [`add_all_evicted`](Self::add_all_evicted).
-    #[deprecated(since = "0.4.0", note = "use `add_all_evicted`")]
-    pub fn park_all(&mut self, totals: impl IntoIterator<Item = (u64, Total)>, sketch: Option<Sketch>) {
-        self.add_all_evicted(totals, sketch);
     }
 
     /// Whether the names of this many more documents can be kept in memory; others are looked up in the

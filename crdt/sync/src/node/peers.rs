@@ -45,12 +45,6 @@ impl<D: Document> Node<D> {
         (is_granted || is_final).then_some(is_granted)
     }
 
-    /// The former name of [`peer_writable`](Self::peer_writable).
-    #[deprecated(since = "0.4.0", note = "use `peer_writable`")]
-    pub fn peer_takes(&self, link: LinkId) -> Option<&Interest> {
-        self.peer_writable(link)
-    }
-
     /// If the peer on this link [decides on request](Self::decide_on_request), the interest of this node on which it has
     /// decided. A document that is not in [`peer_interest`](Self::peer_interest) may yet be granted if it is not in this one.
     pub fn peer_decided(&self, link: LinkId) -> Option<&Interest> {

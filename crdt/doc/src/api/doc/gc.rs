@@ -100,12 +100,6 @@ impl Doc {
         }
     }
 
-    /// The former name of [`collect_garbage`](Self::collect_garbage).
-    #[deprecated(since = "0.4.0", note = "use `collect_garbage`")]
-    pub fn forget(&mut self, stable: &VersionVector) {
-        self.collect_garbage(stable);
-    }
-
     /// Expires the tombstones of deletions that have been [garbage-collected](Self::collect_garbage), so that a later
     /// collection can drop them.
     ///
@@ -145,22 +139,10 @@ impl Doc {
         self.add_to_history(before);
     }
 
-    /// The former name of [`expire_tombstones`](Self::expire_tombstones).
-    #[deprecated(since = "0.4.0", note = "use `expire_tombstones`")]
-    pub fn expire(&mut self) {
-        self.expire_tombstones();
-    }
-
     /// The garbage collection horizon: the version up to which history has been [collected](Self::collect_garbage). A
     /// replica that has not reached this version cannot merge its edits into the document.
     pub fn gc_horizon(&self) -> &VersionVector {
         self.state.forgotten()
-    }
-
-    /// The former name of [`gc_horizon`](Self::gc_horizon).
-    #[deprecated(since = "0.4.0", note = "use `gc_horizon`")]
-    pub fn forgotten(&self) -> &VersionVector {
-        self.gc_horizon()
     }
 
     /// Erases the text that events in `before` deleted, and returns the number of newly erased characters.
@@ -248,11 +230,5 @@ impl Doc {
     /// ```
     pub fn rebase(&self, onto: Doc) -> Rebase {
         Rebase::new(&self.state, onto)
-    }
-
-    /// The former name of [`rebase`](Self::rebase).
-    #[deprecated(since = "0.4.0", note = "use `rebase`")]
-    pub fn rescue(&self, onto: Doc) -> Rebase {
-        self.rebase(onto)
     }
 }

@@ -303,21 +303,6 @@ impl Doc {
         Ok(loaded)
     }
 
-    /// The former name of [`save_incremental`](Self::save_incremental).
-    #[deprecated(since = "0.4.0", note = "use `save_incremental`")]
-    pub fn save_since(&self, since: &VersionVector) -> Vec<u8> {
-        self.save_incremental(since)
-    }
-
-    /// The former name of [`load_incremental`](Self::load_incremental).
-    ///
-    /// # Errors
-    /// Those of that method.
-    #[deprecated(since = "0.4.0", note = "use `load_incremental`")]
-    pub fn load_pieces(bytes: &[u8], author: ReplicaId) -> Result<Loaded, ApplyError> {
-        Doc::load_incremental(bytes, author)
-    }
-
     /// Returns the deltas in a sequence of incremental saves, to apply them to an existing document.
     ///
     /// # Errors
