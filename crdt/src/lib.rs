@@ -99,6 +99,3 @@ pub use crdt_testkit::strategy;
 pub use doc::Doc;
 #[cfg(feature = "serde-types")]
 pub use serde_value::{Serde, SerdeError};
-
-#[doc(hidden)] // the paths of release 0.3.0
-pub use internal::*;

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crdt::sync::{Fleet, Interest, Role};
-use sync_daemon_engine::internal::dial::Credentials;
-use sync_daemon_engine::internal::engine::Settings;
-use sync_daemon_engine::internal::net::tls::Certificate;
-use sync_daemon_services::internal::auth::Keys;
+use sync_daemon_engine::dial::Credentials;
+use sync_daemon_engine::engine::Settings;
+use sync_daemon_engine::net::tls::Certificate;
+use sync_daemon_services::auth::Keys;
 
 /// The configuration of a [`Peer`](crate::Peer).
 ///
@@ -38,7 +38,7 @@ pub struct PeerConfig {
     /// Without keys, anyone can read and write every document. Without TLS, others can read the traffic.
     pub insecure: bool,
     /// The keys that verify access tokens. With keys, every connection needs a token signed by one of them,
-    /// and may do only what the token [grants](sync_daemon_services::internal::auth::Grant). Without keys, anyone who connects may do
+    /// and may do only what the token [grants](sync_daemon_services::auth::Grant). Without keys, anyone who connects may do
     /// everything.
     pub keys: Option<Keys>,
     /// The server certificate. If it is set, the peer accepts only TLS connections.
@@ -51,7 +51,7 @@ pub struct PeerConfig {
     /// which take fewer bytes.
     pub fleet: Option<Fleet>,
     /// The number of daemons in the whole network. If it is set,
-    /// [`WriteConcern::Majority`](sync_daemon_engine::internal::write_concern::WriteConcern::Majority) and `All` refer to this number, even for a
+    /// [`WriteConcern::Majority`](sync_daemon_engine::write_concern::WriteConcern::Majority) and `All` refer to this number, even for a
     /// document that fewer daemons carry. Otherwise they refer to the daemons that this peer is linked to.
     pub cluster_size: Option<usize>,
     /// The directory in which documents are stored. With `None` they are kept in memory only, and nothing
@@ -64,7 +64,7 @@ pub struct PeerConfig {
     /// in it.
     pub cache_bytes: usize,
     /// The maximum clock skew: how far ahead of this machine's clock a timestamp may be. Later edits are held
-    /// back until the clock catches up ([`Event::Early`](sync_daemon_engine::internal::event::Event::Early)). Their sender is told. The default,
+    /// back until the clock catches up ([`Event::Early`](sync_daemon_engine::event::Event::Early)). Their sender is told. The default,
     /// [`Duration::MAX`], accepts every timestamp.
     #[doc(alias = "max_clock_skew")]
     pub max_drift: Duration,

@@ -6,6 +6,6 @@
 //! A reader that saves its cursor after it has processed a page sees every change at least once, even across
 //! crashes of either side.
 
-pub use sync_daemon_store::internal::feed::{
+pub use sync_daemon_store::feed::{
     BadCursor, Change, ChangeKind, ChangePage, ChangeQuery, Cursor, Edited, FeedError,
 };

@@ -3,4 +3,4 @@
 //! Set [`PeerOptions::store`](crate::PeerOptions::store) and [`PeerOptions::bus`](crate::PeerOptions::bus). Any member
 //! serves any document. An edit is durable once the database has committed it, and only then goes on the bus.
 
-pub use sync_daemon_fleet::internal::{BadUrl, BusUrl, StoreUrl};
+pub use sync_daemon_fleet::{BadUrl, BusUrl, StoreUrl};

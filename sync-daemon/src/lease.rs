@@ -7,6 +7,6 @@
 //! needs. [`Peer::acquire_lease`](crate::Peer::acquire_lease) leaves the renewals to the caller. A peer that does not
 //! [decide](crate::Peer::decides) sends each call to its daemon or its [`Decider`], with its own credentials.
 
-pub use sync_daemon_services::internal::lease::{
+pub use sync_daemon_services::lease::{
     DEFAULT_TTL, Decider, Lease, LeaseError, LeaseGuard, LeaseOptions, MAX_HOLDER_BYTES, MAX_TTL,
 };

@@ -37,9 +37,6 @@ pub mod feed;
 #[cfg(feature = "fleet")]
 pub mod fleet;
 pub mod guide;
-#[cfg(feature = "small-cli")]
-#[doc(hidden)] // for the program, tests and benchmarks
-pub mod http;
 pub mod internal;
 pub mod lease;
 mod options;
@@ -50,41 +47,38 @@ pub mod webhook;
 pub use config::PeerConfig;
 pub use options::PeerOptions;
 pub use peer::Peer;
-pub use sync_daemon_engine::internal::access::AccessToken;
-pub use sync_daemon_engine::internal::attachments::{Attachment, AttachmentError, Attachments, FileHash};
-pub use sync_daemon_engine::internal::authors::{Author, AuthorList, AuthorRole};
-pub use sync_daemon_engine::internal::dial::Credentials;
-pub use sync_daemon_engine::internal::documents::Written;
-pub use sync_daemon_engine::internal::documents::listing::{DocInfo, DocPage, DocQuery};
-pub use sync_daemon_engine::internal::documents::typed::Observer;
-pub use sync_daemon_engine::internal::dropped::DroppedCopy;
-pub use sync_daemon_engine::internal::event::Event;
-pub use sync_daemon_engine::internal::members::RetireError;
-pub use sync_daemon_engine::internal::net::tls::Certificate;
-pub use sync_daemon_engine::internal::peers::ReconfigureError;
-pub use sync_daemon_engine::internal::prefixes::ExpiringPrefix;
-pub use sync_daemon_engine::internal::quota::{Quota, QuotaScope};
-pub use sync_daemon_engine::internal::status::{
+pub use sync_daemon_engine::access::AccessToken;
+pub use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
+pub use sync_daemon_engine::authors::{Author, AuthorList, AuthorRole};
+pub use sync_daemon_engine::dial::Credentials;
+pub use sync_daemon_engine::documents::Written;
+pub use sync_daemon_engine::documents::listing::{DocInfo, DocPage, DocQuery};
+pub use sync_daemon_engine::documents::typed::Observer;
+pub use sync_daemon_engine::dropped::DroppedCopy;
+pub use sync_daemon_engine::event::Event;
+pub use sync_daemon_engine::members::RetireError;
+pub use sync_daemon_engine::net::tls::Certificate;
+pub use sync_daemon_engine::peers::ReconfigureError;
+pub use sync_daemon_engine::prefixes::ExpiringPrefix;
+pub use sync_daemon_engine::quota::{Quota, QuotaScope};
+pub use sync_daemon_engine::status::{
     BusStatus, DeviceStatus, DocStatus, FleetStatus, LinkStatus, MemberStatus, PeerStatus, Phase, Progress,
     Status, StuckDocument,
 };
-pub use sync_daemon_engine::internal::store_handle::DroppedEdits;
-pub use sync_daemon_engine::internal::write_concern::{Outcome, WriteConcern};
-pub use sync_daemon_services::internal::auth::{
+pub use sync_daemon_engine::store_handle::DroppedEdits;
+pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
+pub use sync_daemon_services::auth::{
     AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights, SeparateRights,
 };
-pub use sync_daemon_services::internal::decision::conditional::Condition;
-pub use sync_daemon_services::internal::devices::{
+pub use sync_daemon_services::decision::conditional::Condition;
+pub use sync_daemon_services::devices::{
     BadTicket, DeviceOptions, OpenTicket, PairError, SharingChange, Ticket,
 };
-pub use sync_daemon_services::internal::freeing::{Freed, Kept, KeptReason};
-pub use sync_daemon_store::internal::embedded::Compaction;
-pub use sync_daemon_store::internal::error::{PeerError, StartError};
-pub use sync_daemon_store::internal::platform::wall_clock_ms;
-pub use sync_daemon_store::internal::storage::trimming::Trimmed;
-pub use sync_daemon_store::internal::version_token::{BadVersionToken, VersionToken};
+pub use sync_daemon_services::freeing::{Freed, Kept, KeptReason};
+pub use sync_daemon_store::embedded::Compaction;
+pub use sync_daemon_store::error::{PeerError, StartError};
+pub use sync_daemon_store::platform::wall_clock_ms;
 #[cfg(feature = "simulation")]
 pub use sync_daemon_store::simulation;
-
-#[doc(hidden)] // the paths of release 0.3.0
-pub use internal::*;
+pub use sync_daemon_store::storage::trimming::Trimmed;
+pub use sync_daemon_store::version_token::{BadVersionToken, VersionToken};

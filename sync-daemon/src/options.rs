@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use sync_daemon_engine::internal::quota::Quota;
-use sync_daemon_services::internal::auth::AuthOptions;
-use sync_daemon_services::internal::versions::VersionOptions;
-use sync_daemon_store::internal::storage::policy::Policy;
+use sync_daemon_engine::quota::Quota;
+use sync_daemon_services::auth::AuthOptions;
+use sync_daemon_services::versions::VersionOptions;
+use sync_daemon_store::storage::policy::Policy;
 
 /// Settings of a [`Peer`](crate::Peer) besides its [`PeerConfig`](crate::PeerConfig), for
 /// [`Peer::start_with`](crate::Peer::start_with). More may be added, so start from the default.
@@ -34,7 +34,7 @@ pub struct PeerOptions {
     ///
     /// Only the time for which the daemon runs counts. While it is in sync with none of its configured peers, it deletes nothing.
     pub expire: BTreeMap<String, Duration>,
-    /// Which documents get periodic [versions](sync_daemon_services::internal::versions), and how many of those are kept.
+    /// Which documents get periodic [versions](sync_daemon_services::versions), and how many of those are kept.
     pub versions: VersionOptions,
     /// The URL at which others reach this daemon, such as `https://example.com/crdt` behind a proxy. The daemon
     /// announces it in place of its listen address, and accepts its host name and origin.

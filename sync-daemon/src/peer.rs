@@ -16,18 +16,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crdt::ReplicaId;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::engine::Engine;
-use sync_daemon_engine::internal::status::DEFAULT_LISTED;
-use sync_daemon_server::internal::Server;
-use sync_daemon_services::internal::accounting::Accountant;
-use sync_daemon_services::internal::auth::Authenticator;
-use sync_daemon_services::internal::changes::Feed;
-use sync_daemon_services::internal::devices::Devices;
-use sync_daemon_services::internal::jobs::Jobs;
-use sync_daemon_services::internal::lease::Leases;
-use sync_daemon_services::internal::metrics::Instruments;
-use sync_daemon_services::internal::versions::Versions;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::engine::Engine;
+use sync_daemon_engine::status::DEFAULT_LISTED;
+use sync_daemon_server::Server;
+use sync_daemon_services::accounting::Accountant;
+use sync_daemon_services::auth::Authenticator;
+use sync_daemon_services::changes::Feed;
+use sync_daemon_services::devices::Devices;
+use sync_daemon_services::jobs::Jobs;
+use sync_daemon_services::lease::Leases;
+use sync_daemon_services::metrics::Instruments;
+use sync_daemon_services::versions::Versions;
 use tokio::sync::broadcast;
 
 use crate::{

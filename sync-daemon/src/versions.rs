@@ -33,7 +33,7 @@
 //! # }
 //! ```
 
-pub use sync_daemon_services::internal::versions::{
+pub use sync_daemon_services::versions::{
     MAX_BEFORE_RESTORE, MAX_NAME_BYTES, MAX_NAMED, MAX_PERIODIC, Patch, Reason, VersionError, VersionInfo,
     VersionOptions, VersionPage, VersionQuery, View,
 };

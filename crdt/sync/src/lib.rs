@@ -115,6 +115,3 @@ pub const MAX_TRANSFER: usize = 64 << 20;
 
 /// Milliseconds since any fixed moment; only differences matter.
 pub type Millis = u64;
-
-#[doc(hidden)] // the paths of release 0.3.0
-pub use internal::*;

@@ -97,12 +97,7 @@ impl Found {
             }
         }
         let (Some(first), Some(last)) = (absolute.first(), absolute.last()) else { return };
-        // The root may re-export all of `internal`, whose own re-exports tell where each name comes from.
-        if module == ["internal"] && last != "*" {
-            self.root_imports.push((last.clone(), first.clone()));
-        }
         match module.first() {
-            None if first == "internal" => {}
             Some(top) => _ = self.mentions.insert((top.clone(), first.clone())),
             None => self.root_imports.push((last.clone(), first.clone())),
         }

@@ -6,7 +6,7 @@
 use std::future::pending;
 use std::sync::Arc;
 
-use sync_daemon_store::internal::platform::runtime;
+use sync_daemon_store::platform::runtime;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
 

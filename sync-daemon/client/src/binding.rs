@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use crdt::Doc;
 use crdt::doc::{AnyDoc, MapMut, Rule, Shape, Subscription, UndoManager};
 use crdt::sync::{DocId, OpenError};
-use sync_daemon_engine::internal::documents::doc_status::DocStatus;
-use sync_daemon_engine::internal::documents::presence::Presences;
-use sync_daemon_engine::internal::documents::{Documents, Written};
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::doc_status::DocStatus;
+use sync_daemon_engine::documents::presence::Presences;
+use sync_daemon_engine::documents::{Documents, Written};
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::{Notify, watch};
 
 use crate::error::HandleError;

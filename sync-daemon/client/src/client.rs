@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use crdt::sync::{DocId, ForgetError};
 use crdt::typed::DocType;
-use sync_daemon_engine::internal::access::AccessToken;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::documents::typed::Observer;
-use sync_daemon_engine::internal::engine::Engine;
-use sync_daemon_engine::internal::status::PeerStatus;
-use sync_daemon_engine::internal::store_handle::DroppedEdits;
-use sync_daemon_store::internal::error::{PeerError, StartError};
-use sync_daemon_store::internal::platform::runtime;
+use sync_daemon_engine::access::AccessToken;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::documents::typed::Observer;
+use sync_daemon_engine::engine::Engine;
+use sync_daemon_engine::status::PeerStatus;
+use sync_daemon_engine::store_handle::DroppedEdits;
+use sync_daemon_store::error::{PeerError, StartError};
+use sync_daemon_store::platform::runtime;
 
 use crate::config::ClientConfig;
 use crate::error::HandleError;

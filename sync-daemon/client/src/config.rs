@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crdt::sync::{Interest, Role};
-use sync_daemon_engine::internal::dial::Credentials;
-use sync_daemon_engine::internal::engine::Settings;
-use sync_daemon_engine::internal::net::tls::Authorities;
+use sync_daemon_engine::dial::Credentials;
+use sync_daemon_engine::engine::Settings;
+use sync_daemon_engine::net::tls::Authorities;
 
 /// The settings of a [`Client`](crate::Client).
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! [`HandleError`]: why a call on an open document has failed.
 
 use crdt::doc::ValueError;
-use sync_daemon_engine::internal::lane::driver::DirectError;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::lane::driver::DirectError;
+use sync_daemon_store::error::PeerError;
 
 /// Any error with which a closure aborts an update.
 pub type Abort = Box<dyn std::error::Error + Send + Sync>;

@@ -25,9 +25,9 @@ use std::time::Duration;
 
 use crdt::doc::{Unfit, Value};
 use crdt::sync::{DocId, Interest};
-use sync_daemon_engine::internal::documents::doc_status::DocStatus;
-use sync_daemon_engine::internal::engine::Engine;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::doc_status::DocStatus;
+use sync_daemon_engine::engine::Engine;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 

@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use crdt::sync::{DocId, Kind};
-use sync_daemon_engine::internal::engine::Engine;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::engine::Engine;
+use sync_daemon_store::error::PeerError;
 
 use crate::error::HandleError;
 use crate::handle::Handle;

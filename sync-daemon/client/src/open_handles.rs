@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::engine::Engine;
+use sync_daemon_engine::engine::Engine;
 use tokio::sync::Mutex;
 
 use crate::binding::Binding;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sync_daemon_engine::internal::attachments::Attachments;
-use sync_daemon_engine::internal::documents::doc_status::DocStatus;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::attachments::Attachments;
+use sync_daemon_engine::documents::doc_status::DocStatus;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::{Mutex, Notify, watch};
 
 /// How soon to look again at an attachment that a daemon refuses.

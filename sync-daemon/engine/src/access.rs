@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crdt::sync::{Access, DocId, Interest};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 
 /// How many documents of one connection the app's backend is asked about at a time.
 const QUESTIONS_AT_ONCE: usize = 32;

@@ -26,8 +26,8 @@ use crdt::VersionVector;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Interest, Kind, Role};
 use serde::Serialize;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use crate::documents::Documents;

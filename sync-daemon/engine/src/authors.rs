@@ -14,7 +14,7 @@ use crdt::sync::{Attribution, Basis, DocId, Document, Node, Sender};
 use crdt::yjs::YjsDoc;
 use crdt::{ReplicaId, Replicated, Span, VersionVector};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::Instant;
 
 use crate::metrics::Metrics;

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use sync_daemon_store::internal::embedded::{Opened, Store};
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::storage::Storage;
-use sync_daemon_store::internal::storage::policy::Policy;
-use sync_daemon_store::internal::storage::shared::SharedStore;
+use sync_daemon_store::embedded::{Opened, Store};
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::storage::Storage;
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::storage::shared::SharedStore;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use crdt::sync::LinkId;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::backoff::Backoff;
+use sync_daemon_store::backoff::Backoff;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior};

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, StatusCode};
-use sync_daemon_store::internal::backoff::jitter;
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::platform::TcpStream;
+use sync_daemon_store::backoff::jitter;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig};

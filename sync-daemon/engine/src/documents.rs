@@ -23,10 +23,10 @@ use std::sync::{Arc, Weak};
 use crdt::doc::{AnyDoc, Patch, Rebase};
 use crdt::sync::{Config, DocId, Interest, Kind, Millis, OpenError, Role};
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::lanes::LANES;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::platform;
+use sync_daemon_store::version_token::VersionToken;
 use tokio::sync::{Mutex, broadcast};
 
 use self::names::Addressing;

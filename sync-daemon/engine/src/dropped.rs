@@ -8,12 +8,12 @@ use std::time::Duration;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Role};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::policy::Policy;
-use sync_daemon_store::internal::storage::{SideScan, SideWrite, Space, Storage};
-use sync_daemon_store::internal::throttle::warn_throttled;
-use sync_daemon_store::internal::uptime::Uptime;
-use sync_daemon_store::internal::{platform, reserved};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::storage::{SideScan, SideWrite, Space, Storage};
+use sync_daemon_store::throttle::warn_throttled;
+use sync_daemon_store::uptime::Uptime;
+use sync_daemon_store::{platform, reserved};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 

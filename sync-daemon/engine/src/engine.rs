@@ -12,7 +12,7 @@ use std::time::Duration;
 use crdt::Replicated;
 use crdt::sync::DocId;
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, LinkId, PeerInfo};
 use crdt::{ReplicaId, Span, VersionVector};
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::reserved;
 use tokio::sync::{broadcast, watch};
 
 /// How many events a receiver may fall behind before it misses some.

@@ -20,8 +20,8 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use crdt::sync::{Interest, Lane, LinkId, Millis};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::lanes::LANES;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::lanes::LANES;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::lane::driver::{Command, Driver, Work};
@@ -188,7 +188,7 @@ pub(crate) fn answered<R: Send + 'static>(
 #[cfg(test)]
 mod tests {
     use crdt::sync::DocId;
-    use sync_daemon_store::internal::lanes::lane;
+    use sync_daemon_store::lanes::lane;
 
     use super::*;
 

@@ -23,9 +23,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::sync::Config;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform::wall_clock_ms;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::wall_clock_ms;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 

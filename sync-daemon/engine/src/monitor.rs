@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crdt::sync::Interest;
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::supervisor::Supervisor;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
+use sync_daemon_store::supervisor::Supervisor;
 
 use crate::documents::Documents;
 use crate::lane::driver::Driver;

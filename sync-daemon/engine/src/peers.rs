@@ -14,8 +14,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::{fmt, io};
 
 use serde::Serialize;
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::supervisor::Supervisor;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::supervisor::Supervisor;
 use thiserror::Error;
 use tokio::sync::Mutex;
 

@@ -6,9 +6,9 @@ use crdt::VersionVector;
 use crdt::sync::deleted_prefixes::{DeletedPrefixes, RECORDS};
 use crdt::sync::{DocId, Interest, Kind};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::storage::{Selection, Storage};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
+use sync_daemon_store::storage::{Selection, Storage};
 use tokio::sync::watch;
 
 /// How many records are read at once.

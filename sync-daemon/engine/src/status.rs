@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 use crdt::sync::{Interest, Node, Role, Traffic};
 use crdt::{Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::embedded::Compaction;
-use sync_daemon_store::internal::lanes::LANES;
-use sync_daemon_store::internal::reserved::{self, is_reserved};
-use sync_daemon_store::internal::storage::kind_name;
+use sync_daemon_store::embedded::Compaction;
+use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::reserved::{self, is_reserved};
+use sync_daemon_store::storage::kind_name;
 
 use crate::metrics::backlog::Lag;
 use crate::prefixes::ExpiringPrefix;
@@ -589,7 +589,7 @@ fn deletion_conflicts(node: &Node<AnyDoc>) -> Vec<String> {
 mod tests {
     use crdt::sync::DocId;
 
-    use sync_daemon_store::internal::lanes::lane;
+    use sync_daemon_store::lanes::lane;
 
     use crate::testing::{daemon, start};
 

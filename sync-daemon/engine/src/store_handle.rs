@@ -4,14 +4,14 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use sync_daemon_store::internal::embedded::StoreState;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform::runtime::timeout;
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::storage::trimming::{Tally, Trimmed};
-use sync_daemon_store::internal::storage::{SideRecord, SideScan, SideWrite, Space, Storage};
-use sync_daemon_store::internal::throttle::warn_throttled;
-use sync_daemon_store::internal::uptime::Uptime;
+use sync_daemon_store::embedded::StoreState;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::runtime::timeout;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::storage::trimming::{Tally, Trimmed};
+use sync_daemon_store::storage::{SideRecord, SideScan, SideWrite, Space, Storage};
+use sync_daemon_store::throttle::warn_throttled;
+use sync_daemon_store::uptime::Uptime;
 
 use crate::backend::Backend;
 use crate::lane::Lanes;

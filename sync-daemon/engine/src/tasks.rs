@@ -1,7 +1,7 @@
 //! [`Tasks`]: spawns the background tasks of a peer, which end when the peer has stopped.
 
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::supervisor::Supervisor;
+use sync_daemon_store::supervisor::Supervisor;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;

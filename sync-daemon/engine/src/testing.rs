@@ -60,7 +60,7 @@ impl Running {
         use crate::conn::{self, Pipe};
         use crate::wire::Wire;
 
-        let listener = sync_daemon_store::internal::platform::listen(address.parse().unwrap()).await.unwrap();
+        let listener = sync_daemon_store::platform::listen(address.parse().unwrap()).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let lanes = self.lanes().clone();
         let accept = async move {

@@ -22,7 +22,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use crdt::sync::{Access, PeerInfo};
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 use tokio::io::AsyncWrite;
 use tokio::sync::Notify;
 use tokio::time::Instant;

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::storage::shared::{BusStatus, Subscription};
+use sync_daemon_store::storage::shared::{BusStatus, Subscription};
 use tokio::task::AbortHandle;
 
 use connection::{Dialer, Fault};

@@ -7,7 +7,7 @@ use crdt::ReplicaId;
 use crdt::sync::{Broadcast, Kind, RelayedPresence};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::storage::shared::{Signal, Topic, Update};
+use sync_daemon_store::storage::shared::{Signal, Topic, Update};
 
 use super::database::{decode_deltas, decode_version};
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crdt::internal::sorted::SortedMap;
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::lanes::{LANES, lane};
-use sync_daemon_store::internal::storage::shared::{Mailbox, Report, Signal, Subscription, Topic};
+use sync_daemon_store::lanes::{LANES, lane};
+use sync_daemon_store::storage::shared::{Mailbox, Report, Signal, Subscription, Topic};
 use tokio::sync::watch;
 
 use super::bus::{Bus, BusUrl, Listener};

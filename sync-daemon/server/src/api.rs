@@ -57,8 +57,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::net::admission::Admission;
-use sync_daemon_engine::internal::net::tls::Identity;
+use sync_daemon_engine::net::admission::Admission;
+use sync_daemon_engine::net::tls::Identity;
 use tokio::sync::watch;
 
 use crate::caller::RefusalLog;
@@ -71,8 +71,8 @@ use gateways::Gateways;
 use policy::Policy;
 pub(crate) use request::Request;
 use response::Response;
-use sync_daemon_services::internal::bases::Bases;
-use sync_daemon_services::internal::decision::idempotency::{IdempotencyKeys, expire_keys};
+use sync_daemon_services::bases::Bases;
+use sync_daemon_services::decision::idempotency::{IdempotencyKeys, expire_keys};
 
 /// Every route. Of two with the same method and path, the first one counts.
 fn routes() -> impl Iterator<Item = &'static Route> {
@@ -132,7 +132,7 @@ const ROUTES: &[Route] = &[
         "wait",
         "trash",
     ]),
-    route(Post, Prefix(sync_daemon_services::internal::command::ROUTE), Token, |r| command::post(r).boxed())
+    route(Post, Prefix(sync_daemon_services::command::ROUTE), Token, |r| command::post(r).boxed())
         .taking(&["lease", "fence"]),
     route(Get, Exact("/v1/messages"), Token, |r| gateways::listen_to_rooms(r).map(write::either).boxed())
         .taking(&["prefix", "wait", "missed"]),

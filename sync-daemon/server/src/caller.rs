@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
 use hyper::header::{HeaderMap, HeaderValue};
-use sync_daemon_engine::internal::metrics::Metrics;
-use sync_daemon_services::internal::auth::Denied;
+use sync_daemon_engine::metrics::Metrics;
+use sync_daemon_services::auth::Denied;
 
 /// In each period, at most [`LINES_PER_PERIOD`] different refusals are logged for each cause.
 const PERIOD: Duration = Duration::from_secs(10);

@@ -24,13 +24,13 @@ use std::time::Duration;
 use crdt::ReplicaId;
 use crdt::sync::{DocId, MAX_TRANSFER};
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::conn::{End, Incoming};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::documents::loading::SEARCH;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_engine::internal::lane::waiters::Condition;
-use sync_daemon_engine::internal::wire::{Code, Refusal};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::conn::{End, Incoming};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::documents::loading::SEARCH;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::lane::waiters::Condition;
+use sync_daemon_engine::wire::{Code, Refusal};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -146,7 +146,7 @@ mod tests {
     use crdt::sync::Kind;
 
     use super::*;
-    use sync_daemon_engine::internal::testing::{daemon_in, start};
+    use sync_daemon_engine::testing::{daemon_in, start};
 
     /// With a failed disk, a task waited for each edit to be saved until the connection ended, and each further edit made all of
     /// them check again.

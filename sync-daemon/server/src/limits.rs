@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
-use sync_daemon_engine::internal::metrics::Metrics;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::metrics::Metrics;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 /// Clients do not get an eighth of the open files, within these bounds. A third of those are spare slots.

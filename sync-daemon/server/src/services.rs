@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use crdt::sync::DocId;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::monitor::Monitor;
-use sync_daemon_engine::internal::net::greeting::Greeting;
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_engine::internal::wire::sockets::Sockets;
-use sync_daemon_services::internal::auth::Authenticator;
-use sync_daemon_services::internal::changes::Feed;
-use sync_daemon_services::internal::devices::Devices;
-use sync_daemon_services::internal::lease::Leases;
-use sync_daemon_services::internal::metrics::Instruments;
-use sync_daemon_services::internal::survey::Survey;
-use sync_daemon_services::internal::topology::Topology;
-use sync_daemon_services::internal::versions::Versions;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::monitor::Monitor;
+use sync_daemon_engine::net::greeting::Greeting;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_engine::wire::sockets::Sockets;
+use sync_daemon_services::auth::Authenticator;
+use sync_daemon_services::changes::Feed;
+use sync_daemon_services::devices::Devices;
+use sync_daemon_services::lease::Leases;
+use sync_daemon_services::metrics::Instruments;
+use sync_daemon_services::survey::Survey;
+use sync_daemon_services::topology::Topology;
+use sync_daemon_services::versions::Versions;
 use tokio::sync::{mpsc, oneshot};
 
 /// The handles from which each route takes those that it needs. None of them keeps the peer running.

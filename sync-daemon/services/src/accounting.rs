@@ -15,11 +15,11 @@ mod reports;
 use std::path::Path;
 use std::sync::Arc;
 
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::quota::{Quota, Quotas};
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::quota::{Quota, Quotas};
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::Mutex;
 
 use crate::versions::Versions;

@@ -8,11 +8,11 @@ use std::time::Duration;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::Role;
 use futures_util::FutureExt;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::{ChangeKind, Cursor};
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::{ChangeKind, Cursor};
+use sync_daemon_store::reserved;
+use sync_daemon_store::throttle::warn_throttled;
 
 use crate::changes::Feed;
 use crate::jobs::Jobs;

@@ -40,9 +40,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sync_daemon_engine::internal::access::{Granted, Withdrawable};
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::access::{Granted, Withdrawable};
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
 
 pub use authenticator::Authenticator;
 use claims::Claims;

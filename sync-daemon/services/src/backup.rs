@@ -24,7 +24,7 @@ pub use restore::database::restore_to_database;
 #[cfg(feature = "tools")]
 pub use restore::{Incomplete, RestoreError, Summary, check, restore, verify_store};
 #[cfg(feature = "tools")]
-pub use sync_daemon_store::internal::embedded::verify::{Findings, Problem, Remedy, VerifyError};
+pub use sync_daemon_store::embedded::verify::{Findings, Problem, Remedy, VerifyError};
 
 /// The HTTP route that sends a backup.
 pub const ROUTE: &str = "/v1/backup";

@@ -20,10 +20,10 @@ use crdt::Replicated;
 use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::throttle::warn_throttled;
 use thiserror::Error;
 use tokio::time::Instant;
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 use crdt::sync::Interest;
 use crdt::sync::deleted_prefixes::{deleted_by, records_about};
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::feed::{Change, ChangePage, ChangeQuery, Cursor, FeedError};
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::storage::Storage;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::feed::{Change, ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::reserved;
+use sync_daemon_store::storage::Storage;
 
 /// The most changes that a shared store counts for a backlog.
 const MAX_COUNTED: u32 = 10_000;

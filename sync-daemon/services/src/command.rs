@@ -16,10 +16,10 @@ use crdt::typed::TypedDoc;
 use crdt::{Doc, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::authors::attribute_to_caller;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::authors::attribute_to_caller;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 
 use crate::builtin::{self, BuiltinError, Change};
 pub use literal::Literal;

@@ -35,13 +35,13 @@ use std::time::Duration;
 use crdt::VersionVector;
 use crdt::sync::DocId;
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_engine::internal::store_handle::MIN_PATIENCE;
-use sync_daemon_store::internal::backoff::Backoff;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::lease::LeaseKey;
-use sync_daemon_store::internal::storage::{Guard, Space};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::store_handle::MIN_PATIENCE;
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::lease::LeaseKey;
+use sync_daemon_store::storage::{Guard, Space};
 use tokio::time::{Instant, sleep};
 
 /// The bound of the random pause between two attempts doubles from the first value to the second.

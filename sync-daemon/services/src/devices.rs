@@ -40,15 +40,15 @@ use std::time::Duration;
 
 use crdt::sync::Interest;
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::monitor::Monitor;
-use sync_daemon_engine::internal::peers::{Paired, Peers};
-use sync_daemon_engine::internal::quota::Mirrored;
-use sync_daemon_engine::internal::status::{DeviceStatus, Status};
-use sync_daemon_engine::internal::streams::Streams;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::monitor::Monitor;
+use sync_daemon_engine::peers::{Paired, Peers};
+use sync_daemon_engine::quota::Mirrored;
+use sync_daemon_engine::status::{DeviceStatus, Status};
+use sync_daemon_engine::streams::Streams;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::StartError;
 use tokio::sync::{OnceCell, watch};
 
 use crate::auth::{Authenticator, Grant, interest};

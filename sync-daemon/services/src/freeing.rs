@@ -10,11 +10,11 @@ mod vouching;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Interest, Kind};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::neighbours::{AskError, Neighbour};
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{Selection, Stored};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::neighbours::{AskError, Neighbour};
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{Selection, Stored};
 
 use crate::versions::Versions;
 use question::{MAX_DOCS, Question, STORED, Verdict, name_of};

@@ -19,7 +19,7 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
-use sync_daemon_engine::internal::dial::Dialer;
+use sync_daemon_engine::dial::Dialer;
 
 use connector::{Connector, RemoteAddress};
 

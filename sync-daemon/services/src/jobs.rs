@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::lease::LeaseKey;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::Space;
-use sync_daemon_store::internal::storage::shared::SharedStore;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::lease::LeaseKey;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Space;
+use sync_daemon_store::storage::shared::SharedStore;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 

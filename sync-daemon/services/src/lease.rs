@@ -13,7 +13,7 @@ pub use decider::Decider;
 pub use error::LeaseError;
 pub use guard::LeaseGuard;
 pub use leases::Leases;
-pub use sync_daemon_store::internal::lease::Lease;
+pub use sync_daemon_store::lease::Lease;
 
 /// How long a lease lasts unless the request says otherwise.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(30);
@@ -62,5 +62,5 @@ impl Default for LeaseOptions {
 
 /// A holder that nobody else uses.
 pub fn random_holder() -> String {
-    sync_daemon_store::internal::platform::new_identity().to_string()
+    sync_daemon_store::platform::new_identity().to_string()
 }

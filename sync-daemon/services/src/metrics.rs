@@ -12,8 +12,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
-use sync_daemon_engine::internal::metrics::Recorder;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::metrics::Recorder;
+use sync_daemon_store::platform;
 
 /// The upper bounds of the histograms' buckets, in seconds.
 const BUCKETS: [f64; 16] =

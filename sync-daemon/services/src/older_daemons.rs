@@ -10,11 +10,11 @@ use futures_util::future::join;
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, StatusCode, header};
 use serde::de::DeserializeOwned;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::neighbours::Neighbour;
-use sync_daemon_engine::internal::net::address::Target;
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_engine::internal::tasks::Tasks;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::neighbours::Neighbour;
+use sync_daemon_engine::net::address::Target;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::tasks::Tasks;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::auth::Authenticator;

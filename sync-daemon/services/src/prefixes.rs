@@ -11,11 +11,11 @@ mod scan;
 use crdt::sync::deleted_prefixes::{self, MAX_FLOOR, MAX_PREFIX_BYTES};
 use crdt::sync::reconcile::Total;
 use crdt::sync::{DocId, Interest, Kind, OpenError, Role};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
 
 use crate::changes::Feed;
 use crate::jobs::Jobs;

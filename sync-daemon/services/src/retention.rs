@@ -1,5 +1,5 @@
 //! Retention on a shared store. The periods, the time marks and the trimming itself are those of the
-//! [embedded store](sync_daemon_store::internal::embedded::retention); only the bookkeeping differs, and is kept in side [`records`].
+//! [embedded store](sync_daemon_store::embedded::retention); only the bookkeeping differs, and is kept in side [`records`].
 //!
 //! | step | who | module |
 //! |---|---|---|
@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::tasks::Tasks;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::tasks::Tasks;
 
 use crate::jobs::Jobs;
 

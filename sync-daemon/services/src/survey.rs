@@ -6,10 +6,10 @@ use crdt::sync::{Interest, MAX_INTERESTS};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sync_daemon_engine::internal::monitor::Monitor;
-use sync_daemon_engine::internal::neighbours::{AskError, Neighbour, Neighbours, Topic};
-use sync_daemon_engine::internal::status::{MAX_LISTED, Status};
-use sync_daemon_store::internal::reserved;
+use sync_daemon_engine::monitor::Monitor;
+use sync_daemon_engine::neighbours::{AskError, Neighbour, Neighbours, Topic};
+use sync_daemon_engine::status::{MAX_LISTED, Status};
+use sync_daemon_store::reserved;
 use tokio::time::timeout;
 
 use crate::devices::Devices;

@@ -15,10 +15,10 @@ use std::time::Duration;
 use crdt::sync::{LinkId, Role};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::engine::Engine;
-use sync_daemon_engine::internal::monitor::Monitor;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::engine::Engine;
+use sync_daemon_engine::monitor::Monitor;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 

@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use crdt::doc::AnyDoc;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 use thiserror::Error;
 
 pub use diff::diff;
@@ -88,7 +88,7 @@ pub struct VersionInfo {
     pub subject: Option<String>,
     /// The kind of the document: `doc`, `automerge` or `yjs`.
     pub kind: String,
-    /// The edits that it includes, as the text of a [`VersionToken`](sync_daemon_store::internal::version_token::VersionToken).
+    /// The edits that it includes, as the text of a [`VersionToken`](sync_daemon_store::version_token::VersionToken).
     pub version: String,
     /// The size of its compressed snapshot. Versions of the same state share one.
     pub bytes: u64,

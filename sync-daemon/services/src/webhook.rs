@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use crdt::sync::Interest;
 use futures_util::FutureExt;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::StartError;
 use thiserror::Error;
 
 use crate::changes::Feed;

@@ -3,8 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_services::internal::devices::TICKET_LIFETIME;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_services::devices::TICKET_LIFETIME;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Peer;

@@ -1,6 +1,6 @@
 //! The method of [`Peer`] with which a daemon frees the documents that it no longer carries.
 
-use sync_daemon_services::internal::freeing;
+use sync_daemon_services::freeing;
 
 use super::Peer;
 use crate::{Freed, PeerError};

@@ -1,6 +1,6 @@
 //! The methods of [`Peer`] with which a daemon deletes all documents under a prefix.
 
-use sync_daemon_services::internal::prefixes;
+use sync_daemon_services::prefixes;
 
 use super::Peer;
 use crate::PeerError;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crdt::Doc;
 use crdt::doc::{AnyDoc, Tx};
 use crdt::sync::{DocId, Interest};
-use sync_daemon_services::internal::decision::conditional;
-use sync_daemon_services::internal::lease::decider::Authority;
+use sync_daemon_services::decision::conditional;
+use sync_daemon_services::lease::decider::Authority;
 
 use super::Peer;
 use crate::feed::{ChangePage, ChangeQuery, Cursor, FeedError};

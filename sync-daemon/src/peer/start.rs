@@ -4,29 +4,29 @@ use std::sync::Arc;
 
 use crdt::sync::{Interest, Role};
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::backend::Backend;
-use sync_daemon_engine::internal::engine::{Launch, Settings};
-use sync_daemon_engine::internal::metrics::Metrics;
-use sync_daemon_engine::internal::net::tls::Authorities;
-use sync_daemon_server::internal::{KeepDeleted, Listener, Services};
-use sync_daemon_services::internal::accounting::Accountant;
-use sync_daemon_services::internal::attachments;
-use sync_daemon_services::internal::auth::Authenticator;
-use sync_daemon_services::internal::auth::revocations;
-use sync_daemon_services::internal::changes::Feed;
-use sync_daemon_services::internal::devices::{self, Devices};
-use sync_daemon_services::internal::freeing;
-use sync_daemon_services::internal::jobs::Jobs;
-use sync_daemon_services::internal::lease::Leases;
-use sync_daemon_services::internal::lease::decider::Choice;
-use sync_daemon_services::internal::metrics::Instruments;
-use sync_daemon_services::internal::older_daemons;
-use sync_daemon_services::internal::prefixes::{self, Expiry};
-use sync_daemon_services::internal::retention;
-use sync_daemon_services::internal::survey::Survey;
-use sync_daemon_services::internal::topology::Topology;
-use sync_daemon_services::internal::versions::Versions;
-use sync_daemon_services::internal::webhook::Webhooks;
+use sync_daemon_engine::backend::Backend;
+use sync_daemon_engine::engine::{Launch, Settings};
+use sync_daemon_engine::metrics::Metrics;
+use sync_daemon_engine::net::tls::Authorities;
+use sync_daemon_server::{KeepDeleted, Listener, Services};
+use sync_daemon_services::accounting::Accountant;
+use sync_daemon_services::attachments;
+use sync_daemon_services::auth::Authenticator;
+use sync_daemon_services::auth::revocations;
+use sync_daemon_services::changes::Feed;
+use sync_daemon_services::devices::{self, Devices};
+use sync_daemon_services::freeing;
+use sync_daemon_services::jobs::Jobs;
+use sync_daemon_services::lease::Leases;
+use sync_daemon_services::lease::decider::Choice;
+use sync_daemon_services::metrics::Instruments;
+use sync_daemon_services::older_daemons;
+use sync_daemon_services::prefixes::{self, Expiry};
+use sync_daemon_services::retention;
+use sync_daemon_services::survey::Survey;
+use sync_daemon_services::topology::Topology;
+use sync_daemon_services::versions::Versions;
+use sync_daemon_services::webhook::Webhooks;
 
 use super::{Inner, Peer};
 use crate::{PeerConfig, PeerOptions, StartError};
@@ -237,8 +237,8 @@ fn server_settings(
     config: &PeerConfig,
     options: &PeerOptions,
     requires_tokens: bool,
-) -> sync_daemon_server::internal::Settings {
-    sync_daemon_server::internal::Settings {
+) -> sync_daemon_server::Settings {
+    sync_daemon_server::Settings {
         address: config.listen,
         public_url: options.public_url.clone(),
         tls: config.tls.clone(),
@@ -311,7 +311,7 @@ async fn join_fleet(
     options: &PeerOptions,
     metrics: Metrics,
 ) -> Result<Backend, StartError> {
-    let settings = sync_daemon_fleet::internal::Settings {
+    let settings = sync_daemon_fleet::Settings {
         name: &config.name,
         url,
         bus: options.bus.as_ref(),
@@ -319,6 +319,6 @@ async fn join_fleet(
         retention: options.retention_policy(),
         metrics,
     };
-    let member = sync_daemon_fleet::internal::Member::join(settings).await?;
+    let member = sync_daemon_fleet::Member::join(settings).await?;
     Ok(Backend::Shared { id: member.store_id(), store: member })
 }

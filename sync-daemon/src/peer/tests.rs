@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use sync_daemon_engine::internal::lane::driver::Command;
-use sync_daemon_store::internal::embedded::inspection;
+use sync_daemon_engine::lane::driver::Command;
+use sync_daemon_store::embedded::inspection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

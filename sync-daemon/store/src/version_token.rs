@@ -20,7 +20,7 @@ pub const MAX_LISTED: usize = 16;
 ///
 /// ```
 /// use crdt::{ReplicaId, VersionVector};
-/// # use sync_daemon_store::internal::version_token::VersionToken;
+/// # use sync_daemon_store::version_token::VersionToken;
 /// let version: VersionVector = [(ReplicaId::from_u128(7), 3)].into_iter().collect();
 /// let token = VersionToken::from(version);
 /// assert_eq!(token.to_string(), "00000000-0000-0000-0000-000000000007:3");

@@ -6,7 +6,7 @@ use crdt::dots::Cx;
 use crdt::sync::{Interest, Kind, OpenError};
 use serde_json::{Value, json};
 use sync_daemon::{Event, Grant, Peer, PeerConfig, PeerError, PeerOptions};
-use sync_daemon_engine::internal::lane::driver::Driver;
+use sync_daemon_engine::lane::driver::Driver;
 
 use crate::support::*;
 

@@ -126,7 +126,7 @@ async fn an_app_keeps_its_work_in_many_documents_until_it_discards_it() {
     let dir = tempfile::tempdir().unwrap();
     let config = |peers: &[String]| PeerConfig { interest: only("jobs/"), ..client(peers) };
     let app = start_in(&dir, config(&[])).await;
-    let count = 16 * sync_daemon_store::internal::lanes::LANES + 1;
+    let count = 16 * sync_daemon_store::lanes::LANES + 1;
     for n in 0..count {
         let name = format!("jobs/{n}");
         let write = async |key: &'static str| {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join3;
 use sync_daemon::Peer;
-use sync_daemon_engine::internal::lane::OFFLOAD_EVENTS;
-use sync_daemon_store::internal::platform::offload;
+use sync_daemon_engine::lane::OFFLOAD_EVENTS;
+use sync_daemon_store::platform::offload;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::support::{client, daemon, has, note, put, start_in, until, url, within};

@@ -3,7 +3,7 @@
 use std::io::Cursor;
 
 use sync_daemon_client::{AttachmentError, Attachments};
-use sync_daemon_engine::internal::attachments::UNKNOWN_TYPE;
+use sync_daemon_engine::attachments::UNKNOWN_TYPE;
 
 pub(crate) async fn copy_all(kept: &Attachments, carried: &Attachments) -> Result<(), AttachmentError> {
     let known = carried.list().await?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdt_vault::{CarrierId, Fault, Keyring, VaultError};
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 use tokio::sync::watch;
 
 use crate::carriers::{Carriers, Entries, random};

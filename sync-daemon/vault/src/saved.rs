@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crdt::codec::{DecodeError, Reader, Writer};
 use crdt_vault::{Keyring, VaultError, VaultId};
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 use zeroize::Zeroizing;
 
 use crate::error::Error;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crdt::testkit::internal::live::{self, Command, Extras, Node, Reading, Settings, System};
+use crdt::testkit::live::{self, Command, Extras, Node, Reading, Settings, System};
 use crdt::testkit::{Pick, Subject};
 use serde_json::{Value, json};
 

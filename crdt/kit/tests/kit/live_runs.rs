@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crdt::testkit::internal::live::{self, Command, Extras, Node, Reading, Settings, System};
 use crdt::testkit::internal::{Action, Shown};
+use crdt::testkit::live::{self, Command, Extras, Node, Reading, Settings, System};
 use crdt::testkit::semantics::Semantics;
 use crdt::testkit::{Kind, Law, Pick, Report, Subject};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdt_sync::LinkId;
-use crdt_sync::internal::mesh::{Action, Mesh, Offer, Origin};
+use crdt_sync::mesh::{Action, Mesh, Offer, Origin};
 
 use super::net::Crash;
 use super::{Ledgers, Plan, Run, SETTLE_MS, Violation};

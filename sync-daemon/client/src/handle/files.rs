@@ -4,8 +4,8 @@ use std::io::Cursor;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::attachments::{Attachment, AttachmentError, Attachments, FileHash};
-use sync_daemon_store::internal::platform::{self, runtime};
+use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
+use sync_daemon_store::platform::{self, runtime};
 use tokio::fs::File;
 
 use super::Handle;

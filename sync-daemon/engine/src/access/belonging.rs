@@ -10,7 +10,7 @@
 
 use data_encoding::BASE64URL_NOPAD;
 use ring::hmac;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 
 use super::AccessToken;
 

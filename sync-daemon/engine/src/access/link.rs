@@ -5,7 +5,7 @@
 
 use crdt::sync::deleted_prefixes::{records_about, records_within};
 use crdt::sync::{Access, DocId, Document, Interest, Lane, LinkId, MAX_INTERESTS, Node};
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::reserved;
 
 use super::{Granted, Level};
 

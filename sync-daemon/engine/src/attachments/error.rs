@@ -1,6 +1,6 @@
 //! [`AttachmentError`].
 
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 use thiserror::Error;
 
 /// A call on [`Attachments`](super::Attachments) has failed.

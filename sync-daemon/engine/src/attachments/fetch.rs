@@ -5,9 +5,9 @@ use std::time::Duration;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::backoff::Backoff;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform::runtime;
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::runtime;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

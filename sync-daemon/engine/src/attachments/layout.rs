@@ -9,7 +9,7 @@ use crdt::sync::DocId;
 use data_encoding::HEXLOWER;
 use ring::digest::{Context, SHA256};
 use serde::{Serialize, Serializer};
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 
 use super::AttachmentError;
 

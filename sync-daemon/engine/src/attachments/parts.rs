@@ -7,8 +7,8 @@ use crdt::doc::{AnyDoc, Scalar, Value};
 use crdt::sync::{DocId, Interest, Kind, Millis, OpenError, Role};
 use crdt::{Replicated, VersionVector};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::Selection;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::Selection;
 
 use super::layout::{self, BYTES_KEY, FileCopy, FileHash, Listed, TYPE_KEY, is_media_type};
 use super::{Attachment, AttachmentError, Attachments, UNKNOWN_TYPE};

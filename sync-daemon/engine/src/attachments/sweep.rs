@@ -9,10 +9,10 @@ use std::time::Duration;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Interest, Kind, Role};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved::{self, MARK};
-use sync_daemon_store::internal::storage::Selection;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved::{self, MARK};
+use sync_daemon_store::storage::Selection;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::layout::{self, Listed};
 use crate::documents::Documents;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{Interest, Lane, LinkId};
 use futures_util::FutureExt;
-use sync_daemon_store::internal::lanes::LANES;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio_tungstenite::WebSocketStream;
 
 use super::{End, Incoming, Pipe};

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use http::Uri;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, percent_encode};
-use sync_daemon_store::internal::platform::TcpStream;
+use sync_daemon_store::platform::TcpStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::happy_eyeballs;

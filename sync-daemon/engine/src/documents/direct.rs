@@ -2,8 +2,8 @@
 
 use crdt::Doc;
 use crdt::sync::{DocId, Kind, OpenError};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::lanes::lane;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::lanes::lane;
 use tokio::sync::watch;
 
 use super::Documents;

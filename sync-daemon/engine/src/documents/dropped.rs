@@ -2,7 +2,7 @@
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Role};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 
 use super::Documents;
 use crate::dropped::DroppedCopy;

@@ -6,10 +6,10 @@ use crdt::doc::{AnyDoc, Tx};
 use crdt::sync::{DocId, Kind, MAX_TRANSFER, Role};
 use crdt::{Applied, ApplyError, Delta, Doc, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::platform::runtime::timeout;
-use sync_daemon_store::internal::storage::trimming::Rewrite;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::platform::runtime::timeout;
+use sync_daemon_store::storage::trimming::Rewrite;
 use tokio::sync::oneshot;
 
 use crate::documents::{Documents, Written};

@@ -1,8 +1,8 @@
 //! The methods of [`Documents`] with which an app stops receiving documents, and drops its copies of them.
 
 use crdt::sync::{DocId, ForgetError, Interest, Role};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
 
 use crate::documents::{Documents, rights};
 use crate::lane::driver::Driver;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crdt::sync::{Config, DocId, Millis};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::lanes::lane;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::lanes::lane;
 use tokio::sync::{Mutex, broadcast, oneshot};
 
 use super::Documents;

@@ -7,10 +7,10 @@ use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{Deleted, DocId, Interest, Kind, Node, Role};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::Edited;
-use sync_daemon_store::internal::reserved::{self, is_reserved};
-use sync_daemon_store::internal::storage::{Selection, Stored, kind_name};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::Edited;
+use sync_daemon_store::reserved::{self, is_reserved};
+use sync_daemon_store::storage::{Selection, Stored, kind_name};
 
 use crate::documents::Documents;
 use crate::lane::driver::Driver;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind, Role};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 

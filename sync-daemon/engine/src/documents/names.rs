@@ -9,8 +9,8 @@ use crdt::VersionVector;
 use crdt::sync::deleted_prefixes::Fate;
 use crdt::sync::{Deleted, DocId, Interest, Kind, Role};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::Documents;
 use crate::lane::driver::Driver;

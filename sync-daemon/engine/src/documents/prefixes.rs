@@ -5,11 +5,11 @@ use std::time::Duration;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Interest, Kind, LinkId};
 use crdt::{Delta, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::{Activity, Cursor, FeedError};
-use sync_daemon_store::internal::lanes::lane;
-use sync_daemon_store::internal::storage::{Selection, Stored};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::{Activity, Cursor, FeedError};
+use sync_daemon_store::lanes::lane;
+use sync_daemon_store::storage::{Selection, Stored};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{sleep, timeout};
 
 use super::Documents;

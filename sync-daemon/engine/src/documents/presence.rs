@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdt::ReplicaId;
 use crdt::sync::DocId;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::watch;
 
 use super::Documents;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use crdt::doc::AnyDoc;
 use crdt::sync::{Deleted, DocId, Document, Kind, OpenError};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
 
 use super::Documents;
 use crate::lane::driver::Driver;

@@ -1,7 +1,7 @@
 //! The side records in which an app remembers whether it may write a document.
 
 use crdt::sync::DocId;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_store::storage::{SideWrite, Space};
 
 use crate::store_handle::StoreHandle;
 

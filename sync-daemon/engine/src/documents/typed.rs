@@ -10,9 +10,9 @@ use crdt::oplog::PureOp;
 use crdt::sync::{DocId, Document, Kind, OpenError};
 use crdt::typed::{DocType, Ops, Skipped, TypeError, TypedDoc};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::Guard;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Guard;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, oneshot};
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use crdt::sync::{Deleted, DocId, Millis, OpenError, QueryTarget, Role};
 use crdt::{ReplicaId, VersionVector};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::embedded::StoreState;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform::runtime;
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_store::embedded::StoreState;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::runtime;
+use sync_daemon_store::version_token::VersionToken;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -424,7 +424,7 @@ mod tests {
     use crate::engine::Settings;
     use crate::event::Event;
     use crate::testing::{daemon, daemon_in, start};
-    use sync_daemon_store::internal::platform;
+    use sync_daemon_store::platform;
 
     /// A distant daemon confirmed an edit, restarted while a peer was waiting for more disks, and confirmed it again as a new
     /// replica: its one disk was counted twice.

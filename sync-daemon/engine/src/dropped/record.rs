@@ -7,10 +7,10 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::policy::Policy;
-use sync_daemon_store::internal::storage::{SideWrite, Space, kind_name};
-use sync_daemon_store::internal::uptime::Uptime;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::storage::{SideWrite, Space, kind_name};
+use sync_daemon_store::uptime::Uptime;
 
 /// The largest copy. Neither store can commit 1 GiB at once.
 const MAX_BYTES: usize = 512 << 20;

@@ -1,14 +1,14 @@
-//! The task that looks for daemons on [copies](sync_daemon_store::internal::embedded::copies) of this one's data directory.
+//! The task that looks for daemons on [copies](sync_daemon_store::embedded::copies) of this one's data directory.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Role};
-use sync_daemon_store::internal::backoff::jitter;
-use sync_daemon_store::internal::embedded::StoreState;
-use sync_daemon_store::internal::embedded::copies::Copies;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::backoff::jitter;
+use sync_daemon_store::embedded::StoreState;
+use sync_daemon_store::embedded::copies::Copies;
+use sync_daemon_store::error::PeerError;
 use tokio::time::Instant;
 
 use crate::documents::Documents;

@@ -4,10 +4,10 @@ use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::reconcile::{Item, Total, VersionHash};
 use crdt::sync::{Catalogue, Config, Interest, Node, Role};
-use sync_daemon_store::internal::embedded::{Listed, Store};
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::lanes::{LANES, lane};
-use sync_daemon_store::internal::reserved::is_reserved;
+use sync_daemon_store::embedded::{Listed, Store};
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::lanes::{LANES, lane};
+use sync_daemon_store::reserved::is_reserved;
 
 use crate::lane::driver::Outbox;
 use crate::status;

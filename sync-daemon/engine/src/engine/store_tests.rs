@@ -3,9 +3,9 @@
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind};
-use sync_daemon_store::internal::embedded::inspection;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_store::embedded::inspection;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{SideWrite, Space};
 
 use crate::lane::driver::Driver;
 use crate::testing::{daemon_in, start};

@@ -32,9 +32,9 @@ use bytes::Bytes;
 use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{Broadcast, DocId, Input, LinkId, Millis, Role};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::Read;
-use sync_daemon_store::internal::storage::policy::Policy;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Read;
+use sync_daemon_store::storage::policy::Policy;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -476,7 +476,7 @@ impl Driver {
 mod tests {
     use tokio::time::timeout;
 
-    use sync_daemon_store::internal::lanes::lane;
+    use sync_daemon_store::lanes::lane;
 
     use crate::engine::Settings;
     use crate::lane;

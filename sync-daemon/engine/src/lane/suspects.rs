@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::DocId;
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::reserved;
 use tokio::sync::Notify;
 
 /// The documents whose attachments may need a sweep.

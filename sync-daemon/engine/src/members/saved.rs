@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 
 use super::directory::Remembered;
 use super::entry::{Links, Member};

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use http::uri::{PathAndQuery, Uri};
 use percent_encoding::percent_decode_str;
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_store::error::StartError;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::size;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crdt::ReplicaId;
 use http::{HeaderMap, HeaderValue};
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
 use thiserror::Error;
 
 use super::size::MIN_RATE;

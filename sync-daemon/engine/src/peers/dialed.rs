@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crdt::internal::sorted::SortedMap;
 use futures_util::FutureExt;
-use sync_daemon_store::internal::supervisor::Supervisor;
+use sync_daemon_store::supervisor::Supervisor;
 use tokio::sync::{Notify, watch};
 
 use super::connection::{Connector, Order, Orders};

@@ -14,9 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
-use crdt::sync::internal::mesh::{Action, Line, Mesh, Offer};
+use crdt::sync::mesh::{Action, Line, Mesh, Offer};
 use crdt::sync::{Config, LinkId, Millis};
-use sync_daemon_store::internal::{platform, reserved};
+use sync_daemon_store::{platform, reserved};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 

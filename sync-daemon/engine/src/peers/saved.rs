@@ -3,8 +3,8 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
 
 use super::{Member, Source};
 

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Gate};
-use sync_daemon_store::internal::reserved::is_reserved;
-use sync_daemon_store::internal::storage::accounts::Account;
+use sync_daemon_store::reserved::is_reserved;
+use sync_daemon_store::storage::accounts::Account;
 use tokio::time::Instant;
 
 use super::keeper::Quotas;

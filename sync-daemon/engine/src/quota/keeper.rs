@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use crdt::sync::{DocId, Kind};
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{Instant, timeout};
 
 use super::ledger::{Exceeded, Ledger, Limit};

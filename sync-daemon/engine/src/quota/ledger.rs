@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::storage::accounts::{Account, Amount};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
+use sync_daemon_store::storage::accounts::{Account, Amount};
 use thiserror::Error;
 use tokio::time::Instant;
 

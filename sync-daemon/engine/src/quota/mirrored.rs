@@ -1,7 +1,7 @@
 //! [`Mirrored`]: the documents that a daemon receives from devices that do not accept its edits.
 
 use crdt::sync::{DocId, Interest};
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::reserved;
 
 /// The documents that only their sources may change here. Any other change would look saved but stay on this daemon, and
 /// take effect whenever a later pairing allows it.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::Interest;
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::storage::accounts::Account;
+use sync_daemon_store::reserved;
+use sync_daemon_store::storage::accounts::Account;
 
 use super::{Quota, QuotaScope};
 

@@ -4,7 +4,7 @@
 //! include them already, so they raise an estimate, and are never added to a count that arrives after them.
 
 use crdt::internal::sorted::SortedMap;
-use sync_daemon_store::internal::storage::accounts::{Account, Amount};
+use sync_daemon_store::storage::accounts::{Account, Amount};
 
 /// For how many recounts an account stays due after content was erased, so that one of them follows the compaction.
 const RECOUNTS_AFTER_ERASING: u8 = 10;

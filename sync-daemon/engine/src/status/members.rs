@@ -2,7 +2,7 @@
 
 use crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 
 use super::Status;
 

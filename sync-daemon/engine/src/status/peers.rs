@@ -4,7 +4,7 @@ use std::fmt;
 
 use crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 
 use super::MemberStatus;
 use crate::metrics::backlog::Lag;

@@ -3,7 +3,7 @@
 use crdt::doc::AnyDoc;
 use crdt::sync::{LinkId, Node};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::reserved;
+use sync_daemon_store::reserved;
 
 use super::Status;
 

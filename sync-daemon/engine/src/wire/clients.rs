@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::Traffic;
 use serde::Serialize;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 
 use crate::wire::Wire;
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crdt::sync::{Kind, OpenError};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use crate::access::Granted;

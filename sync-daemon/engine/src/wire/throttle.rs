@@ -6,7 +6,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use sync_daemon_store::internal::lanes::LANES;
+use sync_daemon_store::lanes::LANES;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
 use futures_util::future::{join_all, try_join};
-use sync_daemon_store::internal::backoff::{Backoff, jitter};
+use sync_daemon_store::backoff::{Backoff, jitter};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::connection::{Connection, Dialer, Fault};

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(super) use sync_daemon_store::internal::storage::shared::Amount;
+pub(super) use sync_daemon_store::storage::shared::Amount;
 
 #[derive(Debug, Default)]
 pub(super) struct Traffic {

@@ -4,8 +4,8 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
-use sync_daemon_engine::internal::net::tls::{self, Certificate, client_certificate};
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_engine::net::tls::{self, Certificate, client_certificate};
+use sync_daemon_store::error::StartError;
 use tokio_rustls::rustls::ClientConfig;
 
 use crate::url::{self, BadUrl, Url};
@@ -39,12 +39,12 @@ pub(super) type Login<'a> = (Option<&'a str>, &'a [u8]);
 /// to no database.
 ///
 /// ```
-/// # use sync_daemon_fleet::internal::BusUrl;
+/// # use sync_daemon_fleet::BusUrl;
 /// let url: BusUrl = "rediss://sync:secret@one.example,two.example:6380".parse()?;
 /// assert_eq!(url.to_string(), "rediss://sync:***@one.example,two.example:6380");
 /// let url: BusUrl = "redis+sentinel://one.example,two.example/mymaster?sentinel_password=secret".parse()?;
 /// assert_eq!(url.to_string(), "redis+sentinel://one.example,two.example/mymaster?sentinel_password=***");
-/// # Ok::<(), sync_daemon_fleet::internal::BadUrl>(())
+/// # Ok::<(), sync_daemon_fleet::BadUrl>(())
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct BusUrl(Url);

@@ -6,9 +6,9 @@ use crdt::VersionVector;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use serde_json::Value;
-use sync_daemon_store::internal::lanes::lane;
-use sync_daemon_store::internal::storage::shared::Predecessor;
-use sync_daemon_store::internal::storage::{Guard, Space, Violation};
+use sync_daemon_store::lanes::lane;
+use sync_daemon_store::storage::shared::Predecessor;
+use sync_daemon_store::storage::{Guard, Space, Violation};
 use tokio_postgres::types::Type;
 
 use super::documents::number;
@@ -23,7 +23,7 @@ pub(crate) struct Entry {
     pub(crate) version: VersionVector,
     /// [Encoded](super::encode_deltas) deltas.
     pub(crate) deltas: Vec<u8>,
-    /// The subjects of their [stamps](sync_daemon_store::internal::feed::Stamp).
+    /// The subjects of their [stamps](sync_daemon_store::feed::Stamp).
     pub(crate) writers: SortedSet<Arc<str>>,
     pub(crate) guard: Option<Box<Guard>>,
     pub(crate) after: Predecessor,

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::shared::apply_all;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::shared::apply_all;
 use tokio_postgres::types::Type;
 
 use super::{Database, QueryError, Rows, decode_deltas, encode_deltas};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
-use sync_daemon_store::internal::storage::shared::Page;
+use sync_daemon_store::storage::shared::Page;
 use tokio::sync::Notify;
 use tokio_postgres::types::Type;
 

@@ -6,9 +6,9 @@ use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
-use sync_daemon_store::internal::feed::Activity;
-use sync_daemon_store::internal::storage::shared::{Page, Update, Want, apply_all};
-use sync_daemon_store::internal::storage::{Selection, Stored};
+use sync_daemon_store::feed::Activity;
+use sync_daemon_store::storage::shared::{Page, Update, Want, apply_all};
+use sync_daemon_store::storage::{Selection, Stored};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -183,7 +183,7 @@ impl Database {
         self.pool.query(statement, &parameters).await.map(drop)
     }
 
-    /// See [`SharedStore::fetch`](sync_daemon_store::internal::storage::shared::SharedStore::fetch).
+    /// See [`SharedStore::fetch`](sync_daemon_store::storage::shared::SharedStore::fetch).
     pub(crate) async fn fetch(&self, wants: &[Want]) -> Result<Vec<(DocId, Update)>, QueryError> {
         let statement = format!(
             "SELECT w.name, coalesce(h.kind, 0::smallint), coalesce(h.seq, 0), coalesce(h.version, ''), w.known,
@@ -227,7 +227,7 @@ impl Database {
         rows.iter().map(update).collect()
     }
 
-    /// See [`SharedStore::heads`](sync_daemon_store::internal::storage::shared::SharedStore::heads).
+    /// See [`SharedStore::heads`](sync_daemon_store::storage::shared::SharedStore::heads).
     pub(crate) async fn heads(
         &self,
         lane: usize,
@@ -252,7 +252,7 @@ impl Database {
         page(&rows, head)
     }
 
-    /// See [`SharedStore::changed_since`](sync_daemon_store::internal::storage::shared::SharedStore::changed_since).
+    /// See [`SharedStore::changed_since`](sync_daemon_store::storage::shared::SharedStore::changed_since).
     pub(crate) async fn changed_since(
         &self,
         lane: usize,
@@ -319,7 +319,7 @@ impl Database {
             .try_get(0)?)
     }
 
-    /// See [`Storage::list`](sync_daemon_store::internal::storage::Storage::list).
+    /// See [`Storage::list`](sync_daemon_store::storage::Storage::list).
     pub(crate) async fn list(
         &self,
         selection: &Selection,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
 use ring::hmac;
-use sync_daemon_store::internal::feed::Cursor;
+use sync_daemon_store::feed::Cursor;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_postgres::Row;

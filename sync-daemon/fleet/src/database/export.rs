@@ -1,7 +1,7 @@
 //! Reads all documents for a backup, a page at a time.
 
-use sync_daemon_store::internal::storage::shared::Exported;
-use sync_daemon_store::internal::storage::snapshot::Snapshot;
+use sync_daemon_store::storage::shared::Exported;
+use sync_daemon_store::storage::snapshot::Snapshot;
 use tokio_postgres::types::Type;
 
 use super::documents::{HEAD, all_rows, number};

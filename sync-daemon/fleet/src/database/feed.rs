@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crdt::sync::{Interest, Kind};
-use sync_daemon_store::internal::feed::{Change, ChangeKind, ChangePage, Cursor};
-use sync_daemon_store::internal::storage::{Selection, kind_name};
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_store::feed::{Change, ChangeKind, ChangePage, Cursor};
+use sync_daemon_store::storage::{Selection, kind_name};
+use sync_daemon_store::version_token::VersionToken;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 

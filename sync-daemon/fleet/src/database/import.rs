@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::Kind;
-use sync_daemon_store::internal::lanes::lane;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::snapshot::Snapshot;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_store::lanes::lane;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::snapshot::Snapshot;
+use sync_daemon_store::storage::{SideWrite, Space};
 use tokio_postgres::types::Type;
 
 use super::{Entry, Pool, QueryError, StoreUrl, encode_deltas, encode_version, schema};

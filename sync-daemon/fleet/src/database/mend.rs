@@ -1,6 +1,6 @@
 //! Rebuilds rows of `sync_documents` that are missing or damaged.
 
-use sync_daemon_store::internal::lanes::lane;
+use sync_daemon_store::lanes::lane;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 

@@ -1,7 +1,7 @@
 //! Reads side records, and compares and sets them. Other writes go with a [`Batch`](super::Batch).
 
 use crdt::sync::DocId;
-use sync_daemon_store::internal::storage::{SideRecord, SideScan, SideWrite, Space, Swap};
+use sync_daemon_store::storage::{SideRecord, SideScan, SideWrite, Space, Swap};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -83,7 +83,7 @@ impl Database {
         Ok(is_swapped)
     }
 
-    /// See [`Services::side_write_if`](sync_daemon_store::internal::storage::services::Services::side_write_if).
+    /// See [`Services::side_write_if`](sync_daemon_store::storage::services::Services::side_write_if).
     pub(crate) async fn write_if(
         &self,
         Swap { space, key, old, new }: Swap,

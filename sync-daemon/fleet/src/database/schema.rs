@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::pool::{Pool, QueryError};
 

@@ -10,7 +10,7 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_store::error::StartError;
 
 use crate::url::{BadUrl, Url};
 pub(super) use endpoint::Endpoint;
@@ -25,10 +25,10 @@ const EXAMPLE: &str = "postgres://USER:PASSWORD@HOST:PORT/DATABASE";
 /// certificates in `~/.postgresql` supply what the URL leaves out.
 ///
 /// ```
-/// # use sync_daemon_fleet::internal::StoreUrl;
+/// # use sync_daemon_fleet::StoreUrl;
 /// let url: StoreUrl = "postgres://sync:secret@one,two/notes?sslmode=require".parse()?;
 /// assert_eq!(url.to_string(), "postgres://sync:***@one,two/notes?sslmode=require");
-/// # Ok::<(), sync_daemon_fleet::internal::BadUrl>(())
+/// # Ok::<(), sync_daemon_fleet::BadUrl>(())
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreUrl(Url);

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use crdt::sync::DocId;
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::storage::accounts::{Account, Amount};
-use sync_daemon_store::internal::storage::services::Owned;
+use sync_daemon_store::reserved;
+use sync_daemon_store::storage::accounts::{Account, Amount};
+use sync_daemon_store::storage::services::Owned;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::documents::{has_name, last_with_prefix, name, number};
 use super::{Database, QueryError};
 
-/// [`Services`](sync_daemon_store::internal::storage::services::Services) describes these methods.
+/// [`Services`](sync_daemon_store::storage::services::Services) describes these methods.
 impl Database {
     pub(crate) async fn claim(&self, owners: Vec<(DocId, Arc<str>)>) -> Result<(), QueryError> {
         // The parts of an attachment go to the owner of their document.

@@ -103,7 +103,7 @@ impl Postgres {
         Ok(Postgres {
             programs,
             dir,
-            port: sync_daemon_store::internal::platform::free_address()?.port(),
+            port: sync_daemon_store::platform::free_address()?.port(),
             server: None,
         })
     }

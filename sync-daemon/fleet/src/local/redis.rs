@@ -38,12 +38,8 @@ impl Redis {
         // A sentinel keeps its state there.
         std::fs::write(dir.path().join(CONFIG_FILE), "")?;
         let options = options.iter().map(ToString::to_string).collect();
-        let mut redis = Redis {
-            dir,
-            port: sync_daemon_store::internal::platform::free_address()?.port(),
-            options,
-            server: None,
-        };
+        let mut redis =
+            Redis { dir, port: sync_daemon_store::platform::free_address()?.port(), options, server: None };
         redis.start()?;
         Ok(redis)
     }
@@ -77,7 +73,7 @@ impl Redis {
     /// Starts a node without slots, and introduces it to the others.
     pub fn cluster_node(others: &[Redis]) -> anyhow::Result<Self> {
         // The default, 10,000 above the node's port, may be taken or out of range.
-        let gossip_port = sync_daemon_store::internal::platform::free_address()?.port().to_string();
+        let gossip_port = sync_daemon_store::platform::free_address()?.port().to_string();
         let options = ["--cluster-enabled", "yes", "--cluster-port", &gossip_port];
         let node = Redis::with(&[&options[..], &["--repl-diskless-sync-delay", "0"]].concat())?;
         // Nodes with equal epochs would first have to settle them.

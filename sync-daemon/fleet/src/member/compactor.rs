@@ -6,11 +6,11 @@ use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::Pending;
-use sync_daemon_store::internal::storage::policy::Policy;
-use sync_daemon_store::internal::storage::trimming::{Rewrite, Tally, Trimming};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Pending;
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::storage::trimming::{Rewrite, Tally, Trimming};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::feed::{Cursor, FeedError};
+use sync_daemon_store::feed::{Cursor, FeedError};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use crdt::sync::DocId;
 use futures_util::{FutureExt, TryFutureExt};
-use sync_daemon_store::internal::feed::Cursor;
-use sync_daemon_store::internal::storage::accounts::{Account, Amount};
-use sync_daemon_store::internal::storage::services::{Owned, Services};
-use sync_daemon_store::internal::storage::{Pending, SideWrite, Storage, Swap};
+use sync_daemon_store::feed::Cursor;
+use sync_daemon_store::storage::accounts::{Account, Amount};
+use sync_daemon_store::storage::services::{Owned, Services};
+use sync_daemon_store::storage::{Pending, SideWrite, Storage, Swap};
 
 use super::Member;
 

@@ -6,9 +6,9 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::lease::LeaseKey;
-use sync_daemon_store::internal::storage::{Space, Storage};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::lease::LeaseKey;
+use sync_daemon_store::storage::{Space, Storage};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

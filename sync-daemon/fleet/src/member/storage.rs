@@ -9,15 +9,15 @@ use crdt::sync::{DocId, Interest};
 use crdt::{Replicated, VersionVector};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
-use sync_daemon_engine::internal::lane::OFFLOAD_BYTES;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::{ChangePage, Cursor, FeedError};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::shared::{
+use sync_daemon_engine::lane::OFFLOAD_BYTES;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::{ChangePage, Cursor, FeedError};
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::shared::{
     BusStatus, Exported, Loaded, Mailbox, Page, Predecessor, SharedStore, Signal, Subscription, Topic,
     Update, Want,
 };
-use sync_daemon_store::internal::storage::{
+use sync_daemon_store::storage::{
     Guard, Pending, Record, Selection, SideRecord, SideScan, SideWrite, Space, Storage, Stored, Swap,
     Violation,
 };

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
-use sync_daemon_store::internal::backoff::Backoff;
-use sync_daemon_store::internal::feed::Stamp;
-use sync_daemon_store::internal::lanes::lane;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::shared::{Predecessor, Report, Update};
-use sync_daemon_store::internal::storage::{Guard, Record, SideWrite};
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::feed::Stamp;
+use sync_daemon_store::lanes::lane;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::shared::{Predecessor, Report, Update};
+use sync_daemon_store::storage::{Guard, Record, SideWrite};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 

@@ -8,8 +8,8 @@ use crdt::sync::{DocId, Role};
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde_json::json;
-use sync_daemon_engine::internal::attachments::{AttachmentError, Attachments, FileHash};
-use sync_daemon_engine::internal::net::budget::Budget;
+use sync_daemon_engine::attachments::{AttachmentError, Attachments, FileHash};
+use sync_daemon_engine::net::budget::Budget;
 
 use super::Auth::Token;
 use super::Method::{Delete, Get, Post, Put};

@@ -4,8 +4,8 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{Document, Kind};
 use futures_util::FutureExt;
 use hyper::StatusCode;
-use sync_daemon_engine::internal::authors;
-use sync_daemon_engine::internal::net::budget::Budget;
+use sync_daemon_engine::authors;
+use sync_daemon_engine::net::budget::Budget;
 
 use super::docs::{gone, readable_doc};
 use super::response::{self, Response, text};

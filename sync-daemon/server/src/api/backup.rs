@@ -8,10 +8,10 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::{FutureExt, stream};
 use hyper::header::HeaderValue;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_services::internal::backup::ROUTE;
-use sync_daemon_services::internal::backup::source::Source;
-use sync_daemon_services::internal::metrics::Instruments;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_services::backup::ROUTE;
+use sync_daemon_services::backup::source::Source;
+use sync_daemon_services::metrics::Instruments;
 
 use super::response::{self, Response};
 use super::{Auth, Method, Path, Request, Route, route};

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use hyper::{HeaderMap, StatusCode, header};
-use sync_daemon_engine::internal::metrics::Metrics;
-use sync_daemon_engine::internal::net::budget::{Budget, Permit};
+use sync_daemon_engine::metrics::Metrics;
+use sync_daemon_engine::net::budget::{Budget, Permit};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::problem::Problem;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use hyper::StatusCode;
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_services::internal::auth::Denied;
-use sync_daemon_store::internal::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::auth::Denied;
+use sync_daemon_store::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
 use tokio::time::Instant;
 
 use super::docs::wait_time;

@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt;
 use hyper::StatusCode;
-use sync_daemon_engine::internal::net::budget::Budget;
+use sync_daemon_engine::net::budget::Budget;
 
 use super::Method::Get;
 use super::Path::Exact;

@@ -11,16 +11,16 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use hyper::StatusCode;
 use hyper::header::RETRY_AFTER;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::quota::{Exceeded, Reservation};
-use sync_daemon_services::internal::auth::Denied;
-use sync_daemon_services::internal::command::{
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::quota::{Exceeded, Reservation};
+use sync_daemon_services::auth::Denied;
+use sync_daemon_services::command::{
     self, Command, CommandError, CommandOutcome, CommandReply, CommandRequest, MAX_DISKS, MAX_REQUEST_BYTES,
 };
-use sync_daemon_services::internal::decision::edit::Edit;
-use sync_daemon_services::internal::decision::refusal::Refusal;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_services::decision::edit::Edit;
+use sync_daemon_services::decision::refusal::Refusal;
+use sync_daemon_store::error::PeerError;
 
 use super::docs::wait_time;
 use super::problem::{Problem, shorten};

@@ -6,10 +6,10 @@ use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_services::internal::auth::Grant;
-use sync_daemon_services::internal::devices::{PairError, TICKET_LIFETIME, Ticket};
-use sync_daemon_services::internal::survey::Subject;
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::auth::Grant;
+use sync_daemon_services::devices::{PairError, TICKET_LIFETIME, Ticket};
+use sync_daemon_services::survey::Subject;
 
 use super::Auth::{Admin, ReadAll};
 use super::Method::{Delete, Get, Patch, Post};

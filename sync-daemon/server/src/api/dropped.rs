@@ -5,10 +5,10 @@
 use crdt::sync::DocId;
 use futures_util::FutureExt;
 use hyper::StatusCode;
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_services::internal::content::native;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::content::native;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 
 use super::Auth::Admin;
 use super::Method::{Delete, Get};

@@ -1,7 +1,7 @@
 //! The headers that name versions of a document.
 
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
-use sync_daemon_services::internal::decision::etag::{ETag, Preconditions};
+use sync_daemon_services::decision::etag::{ETag, Preconditions};
 
 /// Reads `If-Match` and `If-None-Match`.
 pub(super) fn preconditions(headers: &HeaderMap) -> Preconditions {

@@ -8,10 +8,10 @@ use crdt::sync::{DocId, MAX_TRANSFER};
 use http_body_util::Full;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
-use sync_daemon_services::internal::auth::Denied;
-use sync_daemon_services::internal::command::ROUTE as COMMAND_ROUTE;
-use sync_daemon_services::internal::lease::decider::Authority;
-use sync_daemon_services::internal::lease::remote::{ROUTE as LEASE_ROUTE, Remote};
+use sync_daemon_services::auth::Denied;
+use sync_daemon_services::command::ROUTE as COMMAND_ROUTE;
+use sync_daemon_services::lease::decider::Authority;
+use sync_daemon_services::lease::remote::{ROUTE as LEASE_ROUTE, Remote};
 
 use super::docs::{self, deletable_doc, readable_doc, wait_time};
 use super::problem::Problem;

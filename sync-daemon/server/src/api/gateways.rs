@@ -6,10 +6,10 @@ mod rooms;
 
 use std::sync::Arc;
 
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::conn::{self, Incoming, Pipe};
-use sync_daemon_engine::internal::net::admission::Admission;
-use sync_daemon_engine::internal::wire::{Refusal, Wire};
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::conn::{self, Incoming, Pipe};
+use sync_daemon_engine::net::admission::Admission;
+use sync_daemon_engine::wire::{Refusal, Wire};
 use tokio_tungstenite::WebSocketStream;
 
 use crate::api::response::{self, Response};

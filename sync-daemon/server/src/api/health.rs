@@ -1,8 +1,8 @@
 //! The health checks, `GET /healthz` and `GET /readyz`.
 
 use hyper::StatusCode;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
 
 use super::Request;
 use super::response::{Response, stopping, text, unavailable};

@@ -1,4 +1,4 @@
-//! `/v1/lease/NAME`: acquiring, renewing, releasing and looking up a [lease](sync_daemon_services::internal::lease). Only requests that this
+//! `/v1/lease/NAME`: acquiring, renewing, releasing and looking up a [lease](sync_daemon_services::lease). Only requests that this
 //! daemon decides get here (see [`forward`](super::forward)).
 
 use std::time::Duration;
@@ -7,10 +7,10 @@ use crdt::sync::DocId;
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::Serialize;
-use sync_daemon_services::internal::lease::operation::Operation;
-use sync_daemon_services::internal::lease::remote::{LeaseJson, ROUTE};
-use sync_daemon_services::internal::lease::{DEFAULT_TTL, Lease, LeaseError, random_holder};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_services::lease::operation::Operation;
+use sync_daemon_services::lease::remote::{LeaseJson, ROUTE};
+use sync_daemon_services::lease::{DEFAULT_TTL, Lease, LeaseError, random_holder};
+use sync_daemon_store::error::PeerError;
 
 use super::Auth::Token;
 use super::Method::{Delete, Get, Post, Put};

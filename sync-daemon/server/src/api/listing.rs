@@ -4,9 +4,9 @@ use crdt::sync::Interest;
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::Serialize;
-use sync_daemon_engine::internal::documents::listing::{DocInfo, DocQuery};
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_engine::documents::listing::{DocInfo, DocQuery};
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_store::version_token::VersionToken;
 
 use super::Auth::Token;
 use super::Method::Get;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use hyper::StatusCode;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_services::internal::freeing::{self, Compacted};
-use sync_daemon_services::internal::versions::Versions;
-use sync_daemon_store::internal::embedded::{ReclaimError, StoreState};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_services::freeing::{self, Compacted};
+use sync_daemon_services::versions::Versions;
+use sync_daemon_store::embedded::{ReclaimError, StoreState};
 
 use super::Method::Post;
 use super::Path::Exact;

@@ -1,6 +1,6 @@
 //! `GET /metrics`: the peer's metrics in the Prometheus text format.
 
-use sync_daemon_services::internal::metrics::scrape;
+use sync_daemon_services::metrics::scrape;
 
 use super::Request;
 use super::response::{self, Response};

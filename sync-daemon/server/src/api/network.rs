@@ -3,9 +3,9 @@
 use futures_util::FutureExt;
 use hyper::{StatusCode, header};
 use serde::Serialize;
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_services::internal::topology::{MAX_MESSAGE_BYTES, Message, ROUTE};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::topology::{MAX_MESSAGE_BYTES, Message, ROUTE};
+use sync_daemon_store::error::PeerError;
 
 use super::Auth::{Metrics, Token};
 use super::Method::{Get, Post};

@@ -4,11 +4,11 @@ use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use sync_daemon_engine::internal::members::{Members, RetireError};
-use sync_daemon_engine::internal::net::address::Target;
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_engine::internal::peers::{Peers, ReconfigureError, Source};
-use sync_daemon_engine::internal::status::PeerStatus;
+use sync_daemon_engine::members::{Members, RetireError};
+use sync_daemon_engine::net::address::Target;
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_engine::peers::{Peers, ReconfigureError, Source};
+use sync_daemon_engine::status::PeerStatus;
 use tokio::sync::oneshot;
 
 use super::Auth::Admin;

@@ -5,7 +5,7 @@ mod origin;
 use std::net::{IpAddr, SocketAddr};
 
 use hyper::header::{self, HeaderMap};
-use sync_daemon_engine::internal::net::address::{Target, split_port};
+use sync_daemon_engine::net::address::{Target, split_port};
 
 use origin::{Origin, Pattern};
 

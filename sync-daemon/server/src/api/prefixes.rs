@@ -3,7 +3,7 @@
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde_json::json;
-use sync_daemon_services::internal::prefixes;
+use sync_daemon_services::prefixes;
 
 use super::Auth::Token;
 use super::Method::{Delete, Post};

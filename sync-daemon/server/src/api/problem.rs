@@ -8,8 +8,8 @@ use crdt::sync::OpenError;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde::Serialize;
-use sync_daemon_services::internal::content::json::Conflict;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_services::content::json::Conflict;
+use sync_daemon_store::error::PeerError;
 
 use super::request::accepted_types;
 use super::response::{self, Response};

@@ -1,8 +1,8 @@
 //! What the app's backend is asked about a request, and what becomes of a request whose permissions are withdrawn.
 
 use hyper::StatusCode;
-use sync_daemon_services::internal::auth::{Action, Denied, Question};
-use sync_daemon_services::internal::lease::remote::ROUTE as LEASE_ROUTE;
+use sync_daemon_services::auth::{Action, Denied, Question};
+use sync_daemon_services::lease::remote::ROUTE as LEASE_ROUTE;
 
 use super::response::{self, Response};
 use super::{Auth, MESSAGES, Method, Path, Request, Route, attachments, docs, forward, versions};

@@ -6,8 +6,8 @@ use axum::body::Body;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
-use sync_daemon_engine::internal::net::budget::{Budget, Permit};
-use sync_daemon_services::internal::auth::Denied;
+use sync_daemon_engine::net::budget::{Budget, Permit};
+use sync_daemon_services::auth::Denied;
 
 use super::problem::Problem;
 

@@ -6,11 +6,11 @@ use futures_util::FutureExt;
 use hyper::{StatusCode, header};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_services::internal::auth::revocations::{
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::auth::revocations::{
     self, Entry, Rejected, Revocations, Target, TokenFacts, Withdrawal, exchange,
 };
-use sync_daemon_services::internal::auth::{Denied, MAX_TOKEN};
+use sync_daemon_services::auth::{Denied, MAX_TOKEN};
 
 use super::Method::{Get, Post};
 use super::Path::Exact;

@@ -13,9 +13,9 @@ use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_services::internal::http_client::daemon::INTENDED_PATH;
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_services::http_client::daemon::INTENDED_PATH;
+use sync_daemon_store::platform::wall_clock_ms;
 use tower::{Layer, ServiceExt};
 use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin, Cors, CorsLayer};
 

@@ -1,10 +1,10 @@
 //! `GET /v1/status`: the peer's `Status` as JSON.
 
 use hyper::StatusCode;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_engine::internal::status::{DEFAULT_LISTED, MAX_LISTED};
-use sync_daemon_services::internal::survey::{Subject, Unanswered};
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_engine::status::{DEFAULT_LISTED, MAX_LISTED};
+use sync_daemon_services::survey::{Subject, Unanswered};
 
 use super::Request;
 use super::response::{self, Response};

@@ -1,11 +1,11 @@
 //! `/sync`: the WebSocket endpoint for daemons and apps that speak the native sync protocol.
 
 use hyper::{HeaderMap, StatusCode};
-use sync_daemon_engine::internal::access::belonging::{PROBE, PROOFS};
-use sync_daemon_engine::internal::conn;
-use sync_daemon_engine::internal::net::admission::RetryAfter;
-use sync_daemon_engine::internal::net::greeting::{Conflict, Greeting};
-use sync_daemon_services::internal::auth::Denied;
+use sync_daemon_engine::access::belonging::{PROBE, PROOFS};
+use sync_daemon_engine::conn;
+use sync_daemon_engine::net::admission::RetryAfter;
+use sync_daemon_engine::net::greeting::{Conflict, Greeting};
+use sync_daemon_services::auth::Denied;
 
 use super::Request;
 use super::request::access_token;
@@ -16,7 +16,7 @@ use crate::services::Services;
 pub(super) const ROUTE: &str = "/sync";
 
 /// Answers the upgrades that need no check of their token: those of this daemon itself or of another cluster, and
-/// [probes](sync_daemon_engine::internal::access::belonging).
+/// [probes](sync_daemon_engine::access::belonging).
 pub(super) fn screen<B>(services: &Services, caller: &Caller, http: &hyper::Request<B>) -> Option<Response> {
     if let Err(conflict) = services.greeting.check(&Greeting::read(http.headers())) {
         if conflict != Conflict::Itself {

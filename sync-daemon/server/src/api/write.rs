@@ -29,12 +29,12 @@ use crdt::sync::{Kind, MAX_TRANSFER};
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
-use sync_daemon_services::internal::command::MAX_REQUEST_BYTES;
-use sync_daemon_services::internal::content::json::{JsonEdit, JsonError, JsonOptions};
-use sync_daemon_services::internal::content::native::kind_for;
-use sync_daemon_services::internal::decision::edit::{Edit, is_large, offload_if};
-use sync_daemon_services::internal::decision::idempotency::digest;
-use sync_daemon_store::internal::storage::kind_name;
+use sync_daemon_services::command::MAX_REQUEST_BYTES;
+use sync_daemon_services::content::json::{JsonEdit, JsonError, JsonOptions};
+use sync_daemon_services::content::native::kind_for;
+use sync_daemon_services::decision::edit::{Edit, is_large, offload_if};
+use sync_daemon_services::decision::idempotency::digest;
+use sync_daemon_store::storage::kind_name;
 
 use super::Auth::Token;
 use super::Method::{Delete, Patch, Post, Put};

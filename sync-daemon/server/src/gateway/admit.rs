@@ -1,9 +1,9 @@
 //! What a client of a gateway may do here: whether it may write, and whether a Yjs client may open a room.
 
 use crdt::sync::{Access, BadDocId, DocId, Kind};
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::wire::{Code, Refusal};
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::wire::{Code, Refusal};
 
 use crate::caller::Caller;
 

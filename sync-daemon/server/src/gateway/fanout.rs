@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Offloaded};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::OFFLOAD_EVENTS;
-use sync_daemon_engine::internal::lane::driver::Driver;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::OFFLOAD_EVENTS;
+use sync_daemon_engine::lane::driver::Driver;
 use tokio::sync::{broadcast, oneshot};
 use tokio::task::JoinSet;
 

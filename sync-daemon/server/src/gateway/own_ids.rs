@@ -5,9 +5,9 @@ use std::sync::Arc;
 use crdt::ReplicaId;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, IdUser};
-use sync_daemon_engine::internal::authors::uses::IdUse;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::wire::Wire;
+use sync_daemon_engine::authors::uses::IdUse;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::wire::Wire;
 
 /// The ids that one connection uses in one document.
 #[derive(Debug, Default)]

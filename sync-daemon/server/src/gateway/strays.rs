@@ -9,8 +9,8 @@ use std::time::Duration;
 use crdt::automerge::repo;
 use crdt::codec::{Reader, Writer};
 use crdt::yjs::Hocuspocus;
-use sync_daemon_engine::internal::conn::Incoming;
-use sync_daemon_engine::internal::wire::{Code, Refusal, Wire};
+use sync_daemon_engine::conn::Incoming;
+use sync_daemon_engine::wire::{Code, Refusal, Wire};
 
 use super::{REFUSAL_DELAY, hocuspocus};
 

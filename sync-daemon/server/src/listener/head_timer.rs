@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use hyper::rt::{Sleep, Timer};
-use sync_daemon_engine::internal::net::pulse::Pulse;
+use sync_daemon_engine::net::pulse::Pulse;
 
 use super::idle::Idle;
 

@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sync_daemon_engine::internal::net::pulse::{Pulse, unless};
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_engine::net::pulse::{Pulse, unless};
+use sync_daemon_store::error::StartError;
 
 /// Above the 60 seconds for which common load balancers keep an idle connection.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(75);

@@ -4,15 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use sync_daemon_engine::internal::access::fingerprint;
-use sync_daemon_engine::internal::quota::keeper::ANSWER_WITHIN;
-use sync_daemon_engine::internal::quota::totals::Totals;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::accounts::Account;
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::storage::{Space, Swap};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::access::fingerprint;
+use sync_daemon_engine::quota::keeper::ANSWER_WITHIN;
+use sync_daemon_engine::quota::totals::Totals;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::accounts::Account;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::storage::{Space, Swap};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crdt::sync::DocId;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 
 #[derive(Clone, Debug)]
 pub(super) struct OwnersFile(PathBuf);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, Document, Interest, Kind};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::embedded::Store;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::Selection;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Selection;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::Instant;
 
 use super::Accountant;

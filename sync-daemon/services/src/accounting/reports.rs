@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 
 use crdt::internal::sorted::SortedMap;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::quota::Counts;
-use sync_daemon_store::internal::storage::{SideRecord, SideWrite, Space};
+use sync_daemon_engine::quota::Counts;
+use sync_daemon_store::storage::{SideRecord, SideWrite, Space};
 
 /// The start of the key of each record.
 pub(super) const PREFIX: &[u8] = b"member/";
@@ -103,7 +103,7 @@ impl Reports {
 
 #[cfg(test)]
 mod tests {
-    use sync_daemon_store::internal::storage::accounts::Account;
+    use sync_daemon_store::storage::accounts::Account;
 
     use super::*;
 

@@ -9,11 +9,11 @@ use futures_util::future::BoxFuture;
 use hyper::HeaderMap;
 use jsonwebtoken::Algorithm;
 use ring::hmac;
-use sync_daemon_engine::internal::access::{Granted, Withdrawable, belonging};
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::storage::shared::SharedStore;
+use sync_daemon_engine::access::{Granted, Withdrawable, belonging};
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::storage::shared::SharedStore;
 
 use super::backend::{Backend, Credentials};
 use super::claims::Jwt;

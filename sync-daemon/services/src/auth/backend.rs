@@ -9,10 +9,10 @@ use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
 use serde_json::Value;
-use sync_daemon_engine::internal::access::{Granted, fingerprint};
-use sync_daemon_engine::internal::metrics::Recorder;
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::access::{Granted, fingerprint};
+use sync_daemon_engine::metrics::Recorder;
+use sync_daemon_store::reserved;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
 

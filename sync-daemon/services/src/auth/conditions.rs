@@ -1,6 +1,6 @@
 //! [`Conditions`]: the audiences and claims that the tokens of identity providers must have.
 
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_store::error::StartError;
 
 use super::claims::Claims;
 use super::denied::Received;

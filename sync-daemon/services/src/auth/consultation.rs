@@ -10,9 +10,9 @@ use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Interest};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::access::{Arbiter, Granted, Level, Withdrawable};
-use sync_daemon_store::internal::backoff::{Backoff, jitter};
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::access::{Arbiter, Granted, Level, Withdrawable};
+use sync_daemon_store::backoff::{Backoff, jitter};
+use sync_daemon_store::platform;
 
 use super::backend::{Answer, Backend, Credentials};
 use super::revocations::Withdrawal;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde_json::Value;
-use sync_daemon_engine::internal::wire::{Code, Refusal};
+use sync_daemon_engine::wire::{Code, Refusal};
 use thiserror::Error;
 
 /// How much of a value from a token a message quotes, in characters.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_store::error::StartError;
 
 use super::denied::Received;
 use super::endpoint::Endpoint;

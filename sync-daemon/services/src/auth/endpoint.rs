@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_store::error::StartError;
 
 use super::invalid;
 use crate::http_client::read_body;

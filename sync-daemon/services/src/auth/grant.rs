@@ -6,7 +6,7 @@ use crdt::sync::{DocId, Interest};
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 use thiserror::Error;
 
 use super::SeparateRights;

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use hyper::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::access::{fingerprint, short_fingerprint};
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_engine::access::{fingerprint, short_fingerprint};
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::storage::{SideWrite, Space};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 

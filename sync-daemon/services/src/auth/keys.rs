@@ -9,7 +9,7 @@ use jsonwebtoken::{Algorithm, DecodingKey};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::Deserialize;
-use sync_daemon_engine::internal::access::AccessToken;
+use sync_daemon_engine::access::AccessToken;
 use thiserror::Error;
 
 use super::claims::Jwt;
@@ -241,10 +241,10 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use crdt::sync::Access;
-    use sync_daemon_engine::internal::access::Granted;
+    use sync_daemon_engine::access::Granted;
 
     use super::*;
-    use sync_daemon_store::internal::platform;
+    use sync_daemon_store::platform;
 
     impl Keys {
         fn check(&self, token: &str) -> Result<Granted, Denied> {

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_store::error::StartError;
 
 use super::claims::Claims;
 use super::pattern::Pattern;

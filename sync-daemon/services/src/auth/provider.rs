@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use jsonwebtoken::AlgorithmFamily;
 use serde_json::Value;
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::claims::{Claims, Jwt};
 use super::conditions::Conditions;

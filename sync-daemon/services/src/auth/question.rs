@@ -3,7 +3,7 @@
 use crdt::sync::{DocId, Interest};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use sync_daemon_engine::internal::access::{Granted, Level};
+use sync_daemon_engine::access::{Granted, Level};
 
 const ACTION: HeaderName = HeaderName::from_static("sync-action");
 const DOCUMENT: HeaderName = HeaderName::from_static("sync-document");

@@ -25,11 +25,11 @@ use std::time::Duration;
 
 use crdt::sync::Interest;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::access::{Granted, Withdrawable};
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::access::{Granted, Withdrawable};
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::watch;
 
 use list::List;
@@ -40,7 +40,7 @@ pub use withdrawals::Withdrawal;
 pub(super) use withdrawals::Withdrawals;
 
 /// The name of the file in the data directory.
-pub(crate) const FILE: &str = sync_daemon_store::internal::embedded::REVOCATIONS;
+pub(crate) const FILE: &str = sync_daemon_store::embedded::REVOCATIONS;
 /// The maximum length of a list as JSON.
 pub const MAX_BYTES: usize = 16 << 20;
 /// The version of the file's format.

@@ -2,8 +2,8 @@
 
 use crdt::sync::{Access, Interest};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::access::Permissions;
-use sync_daemon_store::internal::reserved;
+use sync_daemon_engine::access::Permissions;
+use sync_daemon_store::reserved;
 
 use super::grant::interest;
 use super::{BadGrant, Grant, Rights};

@@ -1,8 +1,8 @@
 //! Lets the engine check the members of a mesh that it dials, by the same rules as those that dial in.
 
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::access::identity::Verifier;
-use sync_daemon_engine::internal::access::{AccessToken, Granted};
+use sync_daemon_engine::access::identity::Verifier;
+use sync_daemon_engine::access::{AccessToken, Granted};
 
 use super::revocations::{Target, TokenFacts};
 use super::{Authenticator, Forwarded, Question};

@@ -7,7 +7,7 @@ use crdt::internal::sorted::SortedMap;
 use crdt::sync::Kind;
 use crdt::{Delta, ReplicaId};
 use ring::digest::{Context, SHA256};
-use sync_daemon_store::internal::storage::snapshot::{Arrival, Snapshot};
+use sync_daemon_store::storage::snapshot::{Arrival, Snapshot};
 use thiserror::Error;
 
 use super::record::{FORMAT, Header, MAGIC, Record, tag};

@@ -2,7 +2,7 @@
 
 use crdt::codec::Writer;
 use ring::digest::{Context, SHA256};
-use sync_daemon_store::internal::storage::snapshot::Snapshot;
+use sync_daemon_store::storage::snapshot::Snapshot;
 
 use super::record::{Header, MAGIC, Record, tag};
 use crate::versions::archive::Archived;

@@ -1,7 +1,7 @@
 //! The records that a backup consists of. They say nothing about how a store keeps its data.
 
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::storage::snapshot::Snapshot;
+use sync_daemon_store::storage::snapshot::Snapshot;
 
 use crate::versions::archive::Archived;
 

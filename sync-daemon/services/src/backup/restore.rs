@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use crdt::doc::AnyDoc;
 use crdt::sync::{Document, Kind};
 use crdt::{ReplicaId, Replicated, VersionVector};
-use sync_daemon_store::internal::embedded::import::{self, ImportError};
-use sync_daemon_store::internal::embedded::verify::{self, Findings, VerifyError};
-use sync_daemon_store::internal::lease::floor;
-use sync_daemon_store::internal::storage::SideWrite;
-use sync_daemon_store::internal::storage::snapshot::Snapshot;
+use sync_daemon_store::embedded::import::{self, ImportError};
+use sync_daemon_store::embedded::verify::{self, Findings, VerifyError};
+use sync_daemon_store::lease::floor;
+use sync_daemon_store::storage::SideWrite;
+use sync_daemon_store::storage::snapshot::Snapshot;
 use thiserror::Error;
 
 use super::decode::{Decoder, ReadError};

@@ -12,11 +12,11 @@ use crdt::sync::{DocId, Kind};
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform::{self, wall_clock_ms};
-use sync_daemon_store::internal::storage::{SideScan, SideWrite, Space};
-use sync_daemon_store::internal::uptime::Uptime;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::{self, wall_clock_ms};
+use sync_daemon_store::storage::{SideScan, SideWrite, Space};
+use sync_daemon_store::uptime::Uptime;
 
 use super::base::FRESH;
 use super::{Base, LIFETIME};
@@ -133,7 +133,7 @@ pub(super) async fn sweep(store: &StoreHandle) -> Result<(), PeerError> {
 mod tests {
     use crdt::doc::AnyDoc;
     use crdt::{Doc, ReplicaId};
-    use sync_daemon_engine::internal::testing::{daemon_in, start};
+    use sync_daemon_engine::testing::{daemon_in, start};
 
     use super::super::Bases;
     use super::*;

@@ -3,9 +3,9 @@
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::deleted_prefixes::deleted_by;
 use crdt::sync::{Deleted, DocId, Interest, Kind};
-use sync_daemon_store::internal::feed::{Change, ChangeKind, FeedError, PREFIX_KIND};
-use sync_daemon_store::internal::storage::{Selection, Storage, Stored, kind_name};
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_store::feed::{Change, ChangeKind, FeedError, PREFIX_KIND};
+use sync_daemon_store::storage::{Selection, Storage, Stored, kind_name};
+use sync_daemon_store::version_token::VersionToken;
 
 /// How many documents are looked up in the store at once.
 const NAMES_PER_LOOKUP: usize = 256;

@@ -2,8 +2,8 @@
 
 use crdt::VersionVector;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::write_concern::{Outcome, WriteConcern};
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
+use sync_daemon_store::version_token::VersionToken;
 
 use super::Command;
 

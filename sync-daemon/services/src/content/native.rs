@@ -18,7 +18,7 @@ use crdt::codec::DecodeError;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
-use sync_daemon_store::internal::storage::kind_name;
+use sync_daemon_store::storage::kind_name;
 
 pub use rules::Doubts;
 pub use rules::Rules;
@@ -124,7 +124,7 @@ pub fn encode(doc: &mut AnyDoc, keep_deleted: bool) -> Result<Vec<u8>, NativeErr
 
 /// Loads a whole document, such as the output of [`encode`]. It writes under a new id.
 pub fn decode(kind: Kind, bytes: &[u8]) -> Result<AnyDoc, NativeError> {
-    let author = sync_daemon_store::internal::platform::new_identity();
+    let author = sync_daemon_store::platform::new_identity();
     let mut doc = AnyDoc::create(kind, author).ok_or(NativeError::UnsupportedKind(kind))?;
     match &mut doc {
         #[cfg(feature = "gateways")]

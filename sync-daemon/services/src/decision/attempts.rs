@@ -2,8 +2,8 @@
 
 use std::future::ready;
 
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
 
 use super::refusal::{Cause, Refusal};
 use super::{Basis, Decision};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::etag::ETag;
 use super::intent::Intent;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use crdt::doc::{AnyDoc, Tx};
 use crdt::sync::{DocId, Document, Kind, OpenError};
 use crdt::{Doc, Replicated, VersionVector};
-use sync_daemon_engine::internal::documents::{Documents, Written};
-use sync_daemon_engine::internal::lane::driver::{Driver, Publish};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::documents::{Documents, Written};
+use sync_daemon_engine::lane::driver::{Driver, Publish};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 use tokio::sync::oneshot;
 
 use super::attempts::{Attempt, Tried, Write};

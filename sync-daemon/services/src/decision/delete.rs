@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crdt::VersionVector;
 use crdt::sync::{Kind, Millis, OpenError};
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::Guard;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::Guard;
 use tokio::sync::oneshot;
 
 use super::attempts::{Attempt, Tried, Write};

@@ -3,11 +3,11 @@
 use crdt::doc::AnyDoc;
 use crdt::sync::Kind;
 use crdt::{Replicated, VersionVector};
-use sync_daemon_engine::internal::authors;
-use sync_daemon_engine::internal::net::budget::Permit;
-use sync_daemon_engine::internal::quota::Reservation;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::authors;
+use sync_daemon_engine::net::budget::Permit;
+use sync_daemon_engine::quota::Reservation;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 
 use super::base::OnBase;
 use super::idempotency::{self, Digest};

@@ -13,12 +13,12 @@ use crdt::internal::sorted::{Entry, SortedMap};
 use crdt::sync::DocId;
 use ring::digest;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform::wall_clock_ms;
-use sync_daemon_store::internal::storage::{SideRecord, SideWrite, Space, Swap};
-use sync_daemon_store::internal::uptime::Uptime;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::wall_clock_ms;
+use sync_daemon_store::storage::{SideRecord, SideWrite, Space, Swap};
+use sync_daemon_store::uptime::Uptime;
 use tokio::sync::watch;
 
 use super::intent::Intent;
@@ -314,7 +314,7 @@ mod tests {
     use crdt::{Doc, ReplicaId, VersionVector};
 
     use super::*;
-    use sync_daemon_engine::internal::testing::{daemon_in, start};
+    use sync_daemon_engine::testing::{daemon_in, start};
 
     #[tokio::test]
     async fn records_are_removed_after_a_day() {

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crdt::sync::{DocId, Kind};
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::authors::Identity;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::documents::loading::Loading;
-use sync_daemon_engine::internal::lane::driver::Driver;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::authors::Identity;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::documents::loading::Loading;
+use sync_daemon_engine::lane::driver::Driver;
 
 use super::etag::Preconditions;
 use super::refusal::Refusal;

@@ -11,11 +11,11 @@ use crdt::doc::AnyDoc;
 use crdt::sync::internal::{LARGE_VALUE, MAX_FREEING_DELTA};
 use crdt::sync::{Document, Kind, Millis, OpenError};
 use crdt::{ReplicaId, Replicated, VersionVector};
-use sync_daemon_engine::internal::documents::loading::{self, Loading};
-use sync_daemon_engine::internal::lane::driver::{Driver, Publish};
-use sync_daemon_engine::internal::quota::{Exceeded, Limit, Reservation};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::Guard;
+use sync_daemon_engine::documents::loading::{self, Loading};
+use sync_daemon_engine::lane::driver::{Driver, Publish};
+use sync_daemon_engine::quota::{Exceeded, Limit, Reservation};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::Guard;
 use tokio::sync::oneshot;
 
 use super::Basis;

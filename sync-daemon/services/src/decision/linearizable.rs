@@ -5,11 +5,11 @@ use std::time::Duration;
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, OpenError};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_engine::internal::store_handle::MIN_PATIENCE;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::store_handle::MIN_PATIENCE;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 use tokio::sync::oneshot;
 
 use super::Basis;

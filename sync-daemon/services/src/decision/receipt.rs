@@ -4,7 +4,7 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{Document, Kind};
 use crdt::{Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::version_token::MAX_LISTED;
+use sync_daemon_store::version_token::MAX_LISTED;
 
 use super::etag::ETag;
 use crate::command::new_events;
@@ -95,7 +95,7 @@ mod as_token {
     use crdt::VersionVector;
     use serde::{Deserialize, Deserializer, Serializer, de};
 
-    use sync_daemon_store::internal::version_token::VersionToken;
+    use sync_daemon_store::version_token::VersionToken;
 
     pub(super) fn serialize<S: Serializer>(events: &VersionVector, to: S) -> Result<S::Ok, S::Error> {
         to.collect_str(&VersionToken::from(events))

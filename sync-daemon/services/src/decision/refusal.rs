@@ -1,9 +1,9 @@
 //! [`Refusal`]: why a write has no receipt.
 
 use crdt::sync::OpenError;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::quota::Exceeded;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::quota::Exceeded;
+use sync_daemon_store::error::PeerError;
 
 use crate::command::CommandError;
 use crate::content::json::{JsonError, JsonErrorKind};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
 
 use super::Decision;
 use super::attempts::{Tried, Write};

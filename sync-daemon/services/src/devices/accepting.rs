@@ -6,9 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::net::pulse::{HANDSHAKE_WITHIN, LATE_SIGN_WITHIN, NEXT_SIGN_WITHIN};
-use sync_daemon_store::internal::platform::{self, TcpListener, TcpStream};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::net::pulse::{HANDSHAKE_WITHIN, LATE_SIGN_WITHIN, NEXT_SIGN_WITHIN};
+use sync_daemon_store::platform::{self, TcpListener, TcpStream};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 

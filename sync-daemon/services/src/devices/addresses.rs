@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crdt::internal::sorted::SortedSet;
-use sync_daemon_engine::internal::net::address::{is_host_name, join_port, split_port};
+use sync_daemon_engine::net::address::{is_host_name, join_port, split_port};
 
 pub(super) const DEFAULT_PORT: u16 = 7430;
 /// How many addresses of a device are kept from one source.

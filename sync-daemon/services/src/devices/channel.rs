@@ -12,8 +12,8 @@ use futures_util::{TryStreamExt, stream};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sync_daemon_engine::internal::neighbours::Topic;
-use sync_daemon_engine::internal::streams::ByteStream;
+use sync_daemon_engine::neighbours::Topic;
+use sync_daemon_engine::streams::ByteStream;
 use tokio::sync::{mpsc, oneshot};
 
 use super::hello::{self, Hello};

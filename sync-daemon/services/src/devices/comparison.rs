@@ -12,10 +12,10 @@ use crdt::sync::{Interest, MAX_INTERESTS};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::access::short_fingerprint;
-use sync_daemon_engine::internal::neighbours::{Neighbour, Topic};
-use sync_daemon_engine::internal::status::Status;
-use sync_daemon_store::internal::{platform, reserved};
+use sync_daemon_engine::access::short_fingerprint;
+use sync_daemon_engine::neighbours::{Neighbour, Topic};
+use sync_daemon_engine::status::Status;
+use sync_daemon_store::{platform, reserved};
 use tokio::time::timeout;
 
 use super::Devices;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crdt::sync::Interest;
 use serde_json::{Value, to_value};
-use sync_daemon_engine::internal::neighbours::Neighbour;
+use sync_daemon_engine::neighbours::Neighbour;
 
 use super::channel::{REQUEST, Request};
 use super::device::Device;

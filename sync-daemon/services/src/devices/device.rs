@@ -10,10 +10,10 @@ use std::time::Duration;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::Interest;
 use serde::de::DeserializeOwned;
-use sync_daemon_engine::internal::access::{Granted, Withdrawable};
-use sync_daemon_engine::internal::neighbours::{Neighbour, Neighbours};
-use sync_daemon_engine::internal::status::DeviceStatus;
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_engine::access::{Granted, Withdrawable};
+use sync_daemon_engine::neighbours::{Neighbour, Neighbours};
+use sync_daemon_engine::status::DeviceStatus;
+use sync_daemon_store::platform::wall_clock_ms;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sync_daemon_engine::internal::dial::{Proxy, happy_eyeballs};
-use sync_daemon_engine::internal::net::pulse::{FIRST_SIGN_WITHIN, LATE_SIGN_WITHIN, NEXT_SIGN_WITHIN};
-use sync_daemon_engine::internal::status::DeviceStatus;
-use sync_daemon_store::internal::backoff::{Backoff, jitter};
-use sync_daemon_store::internal::platform::TcpStream;
+use sync_daemon_engine::dial::{Proxy, happy_eyeballs};
+use sync_daemon_engine::net::pulse::{FIRST_SIGN_WITHIN, LATE_SIGN_WITHIN, NEXT_SIGN_WITHIN};
+use sync_daemon_engine::status::DeviceStatus;
+use sync_daemon_store::backoff::{Backoff, jitter};
+use sync_daemon_store::platform::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsStream;
 

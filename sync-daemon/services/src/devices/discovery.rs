@@ -6,8 +6,8 @@ use std::net::{SocketAddr, SocketAddrV6};
 use std::time::Duration;
 
 use mdns_sd::{ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::platform;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::addresses;
 use super::key::DeviceId;

@@ -6,8 +6,8 @@ use crdt::internal::sorted::SortedMap;
 use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_store::platform::wall_clock_ms;
 
 use super::key::DeviceId;
 use super::ticket::Secret;

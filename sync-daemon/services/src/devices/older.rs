@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::streams::ByteStream;
-use sync_daemon_store::internal::backoff::Backoff;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::streams::ByteStream;
+use sync_daemon_store::backoff::Backoff;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 

@@ -2,7 +2,7 @@
 
 use crdt::sync::Interest;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 
 use super::PairError;
 use super::key::DeviceId;

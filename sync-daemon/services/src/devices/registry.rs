@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crdt::internal::sorted::SortedMap;
-use sync_daemon_engine::internal::neighbours::Neighbours;
+use sync_daemon_engine::neighbours::Neighbours;
 
 use super::PairError;
 use super::device::Device;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
 
 use super::key::DeviceKey;
 use super::record::Record;

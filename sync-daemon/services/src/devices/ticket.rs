@@ -9,7 +9,7 @@ use std::time::Duration;
 use data_encoding::BASE32_NOPAD;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 use thiserror::Error;
 
 use super::key::DeviceId;

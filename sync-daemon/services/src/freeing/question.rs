@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crdt::sync::DocId;
 use crdt::{Dot, ReplicaId, VersionVector};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::neighbours::Topic;
-use sync_daemon_store::internal::reserved;
+use sync_daemon_engine::neighbours::Topic;
+use sync_daemon_store::reserved;
 
 use super::report::KeptReason;
 

@@ -5,7 +5,7 @@ use std::fmt;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::embedded::Reclaimed;
+use sync_daemon_store::embedded::Reclaimed;
 
 /// The most names that are listed for one reason.
 const MAX_NAMES: usize = 100;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, Document, Kind, Role};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::neighbours::Neighbour;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::neighbours::Neighbour;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::Mutex;
 
 use super::question::{Question, STORED, Verdict, name_of};

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use hyper::Uri;
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
-use sync_daemon_engine::internal::dial::{Dialer, Stream};
+use sync_daemon_engine::dial::{Dialer, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 #[derive(Clone, Debug)]

@@ -8,8 +8,8 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::{Request, Response, header};
 use hyper_util::client::legacy::connect::capture_connection;
-use sync_daemon_engine::internal::dial::{Dialer, NOT_HTTP};
-use sync_daemon_engine::internal::net::address::Target;
+use sync_daemon_engine::dial::{Dialer, NOT_HTTP};
+use sync_daemon_engine::net::address::Target;
 
 use super::HttpClient;
 

@@ -9,9 +9,9 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use sync_daemon_engine::internal::dial::{Credentials, Dialer};
-use sync_daemon_engine::internal::net::address::Target;
-use sync_daemon_engine::internal::net::pulse::{HANDSHAKE_WITHIN, NEXT_SIGN_WITHIN, Pulse, unless};
+use sync_daemon_engine::dial::{Credentials, Dialer};
+use sync_daemon_engine::net::address::Target;
+use sync_daemon_engine::net::pulse::{HANDSHAKE_WITHIN, NEXT_SIGN_WITHIN, Pulse, unless};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 

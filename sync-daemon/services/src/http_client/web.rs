@@ -12,8 +12,8 @@ use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use percent_encoding::percent_decode_str;
-use sync_daemon_engine::internal::dial::{Credentials, Dialer};
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_engine::dial::{Credentials, Dialer};
+use sync_daemon_store::error::StartError;
 
 use super::{HttpClient, root_cause};
 

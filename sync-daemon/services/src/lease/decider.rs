@@ -3,10 +3,10 @@
 use std::str::FromStr;
 
 use crdt::sync::Role;
-use sync_daemon_engine::internal::dial::Dialer;
-use sync_daemon_engine::internal::net::address::Target;
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_engine::dial::Dialer;
+use sync_daemon_engine::net::address::Target;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_store::error::StartError;
 
 use super::remote::Remote;
 use crate::http_client::daemon::DaemonClient;

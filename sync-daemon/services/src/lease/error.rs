@@ -1,6 +1,6 @@
 //! [`LeaseError`].
 
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_store::error::PeerError;
 use thiserror::Error;
 
 use super::Lease;

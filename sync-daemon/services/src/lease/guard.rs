@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use sync_daemon_engine::internal::dial::{Credentials, Dialer};
-use sync_daemon_engine::internal::net::address::Target;
+use sync_daemon_engine::dial::{Credentials, Dialer};
+use sync_daemon_engine::net::address::Target;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -74,8 +74,7 @@ impl LeaseGuard {
         name: &str,
         options: &LeaseOptions,
     ) -> Result<Self, LeaseError> {
-        let invalid =
-            |error: sync_daemon_store::internal::error::StartError| LeaseError::Invalid(error.to_string());
+        let invalid = |error: sync_daemon_store::error::StartError| LeaseError::Invalid(error.to_string());
         let target = Target::parse(address).map_err(invalid)?;
         let dialer = Dialer::new(credentials, std::slice::from_ref(&target)).map_err(invalid)?;
         Self::acquire(

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crdt::sync::Role;
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_engine::internal::wire::sockets::Sockets;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_engine::wire::sockets::Sockets;
 use tokio::time::Instant;
 
 use super::decider::{Authority, Choice};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::backoff::{Backoff, jitter};
-use sync_daemon_store::internal::lease::LeaseKey;
-use sync_daemon_store::internal::storage::Space;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::backoff::{Backoff, jitter};
+use sync_daemon_store::lease::LeaseKey;
+use sync_daemon_store::storage::Space;
 use tokio::time::Instant;
 
 use super::{Lease, LeaseError, MAX_HOLDER_BYTES, MAX_TTL};

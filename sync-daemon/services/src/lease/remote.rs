@@ -8,7 +8,7 @@ use hyper::body::Incoming;
 use hyper::{Method, Request, Response, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::net::address::Target;
+use sync_daemon_engine::net::address::Target;
 use tokio::time::timeout;
 
 use super::operation::{Operation, Outcome};

@@ -10,10 +10,10 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
-use sync_daemon_engine::internal::metrics::backlog::Lag;
-use sync_daemon_engine::internal::status::{PeerStatus, Status};
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::storage::trimming::Trimmed;
+use sync_daemon_engine::metrics::backlog::Lag;
+use sync_daemon_engine::status::{PeerStatus, Status};
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::storage::trimming::Trimmed;
 
 use super::Instruments;
 use super::webhooks::{self, Figures};

@@ -16,12 +16,12 @@ use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::deleted_prefixes::{DeletedPrefixes, Deletion};
 use crdt::sync::reconcile::{Item, Total};
 use crdt::sync::{DocId, Kind, LinkId};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::neighbours::Neighbour;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::{ChangeQuery, Cursor, FeedError};
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::storage::{SideWrite, Space, Stored};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::neighbours::Neighbour;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::{ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::reserved;
+use sync_daemon_store::storage::{SideWrite, Space, Stored};
 use tokio::time::Instant;
 
 use super::only;

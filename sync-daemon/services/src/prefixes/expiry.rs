@@ -1,7 +1,7 @@
 //! Deletes the folders that nobody has written to for a period.
 //!
 //! For each pattern, a job reads the change feed, and notes in a side record when it last found a change in each folder. Ages
-//! count by the store's [uptime](sync_daemon_store::internal::uptime), so a wrong clock deletes nothing early.
+//! count by the store's [uptime](sync_daemon_store::uptime), so a wrong clock deletes nothing early.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use std::time::Duration;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::deleted_prefixes::is_folder;
 use futures_util::FutureExt;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_engine::internal::prefixes::ExpiringPrefix;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::{PeerError, StartError};
-use sync_daemon_store::internal::feed::{ChangeQuery, FeedError};
-use sync_daemon_store::internal::storage::{SideWrite, Space};
-use sync_daemon_store::internal::throttle::warn_throttled;
-use sync_daemon_store::internal::{platform, reserved};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::prefixes::ExpiringPrefix;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::{PeerError, StartError};
+use sync_daemon_store::feed::{ChangeQuery, FeedError};
+use sync_daemon_store::storage::{SideWrite, Space};
+use sync_daemon_store::throttle::warn_throttled;
+use sync_daemon_store::{platform, reserved};
 use tokio::time::sleep;
 
 use super::confirmed::peer_error;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::deleted_prefixes::{DeletedPrefixes, Deletion};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::backoff::Backoff;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::reserved;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{sleep, timeout};
 
 use super::confirmed::{self, Evidence, Tracker};

@@ -2,9 +2,9 @@
 
 use crdt::sync::Interest;
 use crdt::sync::reconcile::{Item, VersionHash};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::Stored;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::Stored;
 
 pub(super) struct Scan<'a> {
     documents: &'a Documents,

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::Space;
-use sync_daemon_store::internal::storage::shared::SharedStore;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::Space;
+use sync_daemon_store::storage::shared::SharedStore;
 
 use super::records::{self, NOTICES, Notice, PAGE};
 

@@ -10,9 +10,9 @@
 use crdt::codec::{Reader, Writer};
 use crdt::sync::{DocId, Kind};
 use crdt::{ReplicaId, VersionVector};
-use sync_daemon_store::internal::embedded::retention::marks::Marks;
-use sync_daemon_store::internal::feed::Cursor;
-use sync_daemon_store::internal::storage::{SideScan, SideWrite, Space};
+use sync_daemon_store::embedded::retention::marks::Marks;
+use sync_daemon_store::feed::Cursor;
+use sync_daemon_store::storage::{SideScan, SideWrite, Space};
 
 pub(super) const STATE: &[u8] = b"s";
 const MARKS: &[u8] = b"m";

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, Interest, Kind};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::{Change, FeedError};
-use sync_daemon_store::internal::storage::policy::Policy;
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::storage::trimming::Rewrite;
-use sync_daemon_store::internal::storage::{SideWrite, Space, Swap, kind_name};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::{Change, FeedError};
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::storage::trimming::Rewrite;
+use sync_daemon_store::storage::{SideWrite, Space, Swap, kind_name};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{Instant, sleep};
 
 use super::records::{self, DUE, NOTICES, Notice, PAGE, STATE, State, Tracked};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
-use sync_daemon_engine::internal::neighbours::{AskError, Neighbour, Neighbours, Topic};
-use sync_daemon_engine::internal::tasks::Tasks;
+use sync_daemon_engine::neighbours::{AskError, Neighbour, Neighbours, Topic};
+use sync_daemon_engine::tasks::Tasks;
 use tokio::time::Instant;
 
 use super::report::Report;

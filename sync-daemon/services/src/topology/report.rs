@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::monitor::Monitor;
-use sync_daemon_engine::internal::status::{LinkStatus, PeerStatus, Status};
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::monitor::Monitor;
+use sync_daemon_engine::status::{LinkStatus, PeerStatus, Status};
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
 
 const MAX_NEIGHBOURS: usize = 1000;
 /// Less traffic than this on each link is no change, or else each report would be the reason for the next.

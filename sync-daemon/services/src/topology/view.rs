@@ -5,8 +5,8 @@ use std::time::Duration;
 use crdt::ReplicaId;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use serde::Serialize;
-use sync_daemon_engine::internal::status::{MemberStatus, Status};
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::status::{MemberStatus, Status};
+use sync_daemon_store::platform;
 
 use super::report::{Figures, Neighbour, Report};
 

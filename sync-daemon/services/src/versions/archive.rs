@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use crdt::Replicated;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Interest, Kind};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{Selection, SideWrite};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{Selection, SideWrite};
 
 use super::history::Entry;
 use super::records::{self, Scan, Section};

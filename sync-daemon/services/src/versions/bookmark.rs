@@ -1,10 +1,10 @@
 //! [`Bookmark`]: how far a background task has read the change feed. It is kept in the store.
 
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::storage::{SideWrite, Space};
 
 use super::VersionError;
 use crate::changes::Feed;

@@ -8,10 +8,10 @@ use std::time::Duration;
 use crdt::sync::deleted_prefixes::DeletedPrefixes;
 use crdt::sync::{Interest, Kind};
 use futures_util::FutureExt;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::ChangeKind;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::ChangeKind;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{Instant, sleep};
 
 use super::bookmark::{Bookmark, changes_after};
@@ -149,7 +149,7 @@ async fn remove_expired(versions: &Versions, prefix: &str) -> Result<(), Version
 #[allow(clippy::unwrap_used)] // Clippy overlooks `cfg(test)` next to another condition.
 mod tests {
     use crdt::sync::DocId;
-    use sync_daemon_engine::internal::documents::Documents;
+    use sync_daemon_engine::documents::Documents;
 
     use super::*;
     use crate::versions::testing::start;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::uptime::Uptime;
+use sync_daemon_store::uptime::Uptime;
 
 use super::{MAX_NAME_BYTES, MAX_NAMED, Reason, VersionError, VersionInfo, VersionPage, VersionQuery};
 

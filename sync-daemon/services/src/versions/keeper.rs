@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::{SideWrite, Space, Swap};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::{SideWrite, Space, Swap};
 use tokio::sync::{Mutex, MutexGuard, Semaphore, SemaphorePermit};
 
 use super::history::{Entry, History};

@@ -6,10 +6,10 @@ use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_engine::internal::write_concern::WriteConcern;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::write_concern::WriteConcern;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 
 use super::diff::diff_documents;
 use super::history::{History, valid_name};

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::{Change, Cursor};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::{Change, Cursor};
+use sync_daemon_store::platform;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::{Instant, sleep};
 
 use super::bookmark::{Bookmark, changes_after, feed_error};

@@ -12,9 +12,9 @@
 
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{SideScan, SideWrite, Space};
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{SideScan, SideWrite, Space};
 
 use super::history::{Entry, History};
 use super::{Reason, VersionError};

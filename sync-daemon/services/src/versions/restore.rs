@@ -8,10 +8,10 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document};
 use crdt::{Delta, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::documents::Written;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::documents::Written;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 

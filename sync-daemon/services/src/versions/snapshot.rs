@@ -11,7 +11,7 @@ use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use ring::digest::{Context, SHA256};
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_store::version_token::VersionToken;
 
 use super::{Reason, VersionError, VersionInfo};
 use crate::content::native;
@@ -66,7 +66,7 @@ impl Snapshot {
             reason,
             created_ms: self.taken_ms,
             subject: subject.map(str::to_owned),
-            kind: sync_daemon_store::internal::storage::kind_name(self.kind).to_owned(),
+            kind: sync_daemon_store::storage::kind_name(self.kind).to_owned(),
             version: self.token.to_string(),
             bytes: self.bytes.len() as u64,
         }

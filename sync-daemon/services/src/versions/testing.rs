@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crdt::sync::Interest;
-use sync_daemon_engine::internal::testing::{self, Running};
+use sync_daemon_engine::testing::{self, Running};
 
 use super::{VersionOptions, Versions};
 use crate::changes::Feed;

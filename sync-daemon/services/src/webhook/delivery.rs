@@ -7,11 +7,11 @@ use crdt::sync::{DocId, Kind, Millis};
 use crdt::{Replicated, VersionVector};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::version_token::VersionToken;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::version_token::VersionToken;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 

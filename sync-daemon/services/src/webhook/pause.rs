@@ -1,7 +1,7 @@
 //! [`Pause`]: the time before which a failed delivery is not tried again.
 
 use crdt::sync::Millis;
-use sync_daemon_store::internal::backoff::Backoff;
+use sync_daemon_store::backoff::Backoff;
 
 const FIRST_PAUSE: Millis = 1_000;
 

@@ -7,7 +7,7 @@ use data_encoding::HEXLOWER;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sync_daemon_store::internal::feed::{Change, ChangeKind, Edited, PREFIX_KIND};
+use sync_daemon_store::feed::{Change, ChangeKind, Edited, PREFIX_KIND};
 use x509_cert::der::DateTime;
 
 /// The largest JSON of a document that a request contains. Serverless platforms accept little more.

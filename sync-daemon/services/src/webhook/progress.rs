@@ -9,10 +9,10 @@ use crdt::internal::sorted::SortedSet;
 use crdt::sync::DocId;
 use data_encoding::HEXLOWER;
 use ring::digest;
-use sync_daemon_engine::internal::store_handle::StoreHandle;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::feed::Cursor;
-use sync_daemon_store::internal::storage::{SideWrite, Space, Swap};
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::feed::Cursor;
+use sync_daemon_store::storage::{SideWrite, Space, Swap};
 
 use super::Webhook;
 use super::schedule::{Checkpoint, Failure};

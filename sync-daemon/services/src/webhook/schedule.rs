@@ -12,7 +12,7 @@ mod tests;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Millis};
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::feed::Cursor;
+use sync_daemon_store::feed::Cursor;
 
 use super::pause::Pause;
 use super::payload::Event;

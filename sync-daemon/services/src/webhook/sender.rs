@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::{DocId, Millis};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_store::internal::feed::{ChangeQuery, FeedError};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::throttle::{Throttle, warn_throttled};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_store::feed::{ChangeQuery, FeedError};
+use sync_daemon_store::platform;
+use sync_daemon_store::throttle::{Throttle, warn_throttled};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crdt_vault::Keyring;
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 use tokio::time::Instant;
 
 use super::Bridge;

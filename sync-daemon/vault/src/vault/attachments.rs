@@ -7,7 +7,7 @@ use crdt::sync::DocId;
 use crdt_vault::{FileKey, VaultError};
 use serde::{Deserialize, Serialize};
 use sync_daemon_client::{AttachmentError, Attachments, FileHash};
-use sync_daemon_engine::internal::attachments::{UNKNOWN_TYPE, is_media_type};
+use sync_daemon_engine::attachments::{UNKNOWN_TYPE, is_media_type};
 
 use super::Vault;
 use crate::carriers::random;

@@ -2,7 +2,7 @@
 
 use crdt::ReplicaId;
 use crdt_vault::{Access, Id, Invitation, Member, Role, VaultError};
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 
 use super::Vault;
 use crate::carriers::random;

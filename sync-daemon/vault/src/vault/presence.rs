@@ -6,7 +6,7 @@ use crdt::sync::DocId;
 use crdt_vault::Presences;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 
 use super::Vault;
 use crate::carriers::random;

@@ -6,10 +6,10 @@ use crdt::doc::AnyDoc;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Document, Input, Kind, Millis, Offloaded};
 use crdt::{Delta, VersionVector};
-use sync_daemon_store::internal::embedded::Store;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::shared::Predecessor;
-use sync_daemon_store::internal::storage::{Guard, Record, Violation};
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::shared::Predecessor;
+use sync_daemon_store::storage::{Guard, Record, Violation};
 
 use super::offload::After;
 use super::repair::Repairs;

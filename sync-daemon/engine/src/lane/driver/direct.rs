@@ -11,8 +11,8 @@ use std::sync::mpsc;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind, OpenError};
 use parking_lot::{Mutex, MutexGuard};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::offload::After;

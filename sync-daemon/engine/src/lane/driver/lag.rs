@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Interest, Kind, LinkId, Millis, Output, PeerInfo, Role};
 use crdt::{ReplicaId, Span};
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::platform;
 use tokio::time::Instant;
 
 use super::connections::Connections;

@@ -12,7 +12,7 @@ use crdt::internal::sorted::SortedSet;
 use crdt::sync::internal::LARGE_VALUE;
 use crdt::sync::{DocId, Kind, Millis, Offloaded};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::reserved::is_reserved;
+use sync_daemon_store::reserved::is_reserved;
 use tokio::time::Instant;
 
 use super::Node;

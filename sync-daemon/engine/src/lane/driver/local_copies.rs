@@ -3,7 +3,7 @@
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{Deleted, DocId, ForgetError, Interest, Kind, Role};
-use sync_daemon_store::internal::{platform, reserved};
+use sync_daemon_store::{platform, reserved};
 use tokio::sync::oneshot;
 
 use super::Driver;

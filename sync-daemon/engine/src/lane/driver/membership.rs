@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Interest, Kind, LinkId, Role};
 use crdt::{ReplicaId, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::{platform, reserved};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::{platform, reserved};
 
 use super::Node;
 use super::connections::Connections;

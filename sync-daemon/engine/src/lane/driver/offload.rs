@@ -10,9 +10,9 @@ use crdt::doc::{AnyDoc, Rollback};
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{Authors, DocId, Document, Kind, Offloaded, OpenError};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform::{self, Queue};
-use sync_daemon_store::internal::storage::Read;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform::{self, Queue};
+use sync_daemon_store::storage::Read;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use crdt::doc::is_derived_id;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, LinkId, Millis, Role};
 use crdt::{Dot, ReplicaId, Span, VersionVector};
-use sync_daemon_store::internal::embedded::OutboxState;
+use sync_daemon_store::embedded::OutboxState;
 
 use super::membership::Membership;
 use super::{Clock, Node};

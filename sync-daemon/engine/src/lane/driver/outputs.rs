@@ -7,8 +7,8 @@ use crdt::doc::AnyDoc;
 use crdt::sync::deleted_prefixes::is_record;
 use crdt::sync::{Broadcast, DocId, LinkId, Millis, Output, PeerInfo, Role};
 use crdt::{ReplicaId, Replicated};
-use sync_daemon_store::internal::reserved;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::reserved;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Kind};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::embedded::Store;
-use sync_daemon_store::internal::storage::Record;
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::storage::Record;
 
 use super::Node;
 use super::membership::daemon_links;

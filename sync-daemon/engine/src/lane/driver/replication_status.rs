@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crdt::sync::reconcile::{Item, VersionHash};
 use crdt::sync::{DocId, Interest, Kind};
 use crdt::{Hlc, ReplicaId, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::{platform, reserved};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::{platform, reserved};
 
 use super::Driver;
 use super::membership::daemon_links;

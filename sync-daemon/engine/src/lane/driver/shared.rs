@@ -14,10 +14,8 @@ mod working_set;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Interest, Kind, LinkId, Millis, Offloaded, Output};
 use crdt::{Delta, Replicated, VersionVector};
-use sync_daemon_store::internal::storage::Violation;
-use sync_daemon_store::internal::storage::shared::{
-    Failure, Loaded, Report, Signal, Topic, Update, Want, apply_all,
-};
+use sync_daemon_store::storage::Violation;
+use sync_daemon_store::storage::shared::{Failure, Loaded, Report, Signal, Topic, Update, Want, apply_all};
 use tokio::sync::oneshot;
 
 use super::offload::After;

@@ -9,7 +9,7 @@
 use crdt::VersionVector;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, LinkId, Role};
-use sync_daemon_store::internal::lanes::lane;
+use sync_daemon_store::lanes::lane;
 
 use super::Node;
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use crdt::Delta;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{Authors, Basis, DocId, Kind};
-use sync_daemon_store::internal::feed::Stamp;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::Record;
+use sync_daemon_store::feed::Stamp;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Record;
 
 /// A delta names its own writers. A tombstone does not, so this remembers them until it goes to the store.
 #[derive(Default)]

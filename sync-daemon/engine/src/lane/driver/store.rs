@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind, LinkId};
-use sync_daemon_store::internal::embedded::Store;
-use sync_daemon_store::internal::storage::shared::{Mailbox, Predecessor, SharedStore};
-use sync_daemon_store::internal::storage::{Guard, Record, Storage, Violation};
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::storage::shared::{Mailbox, Predecessor, SharedStore};
+use sync_daemon_store::storage::{Guard, Record, Storage, Violation};
 
 use super::Node;
 use super::repair::Rewrites;

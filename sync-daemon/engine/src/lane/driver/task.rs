@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::Millis;
-use sync_daemon_store::internal::embedded::Store;
+use sync_daemon_store::embedded::Store;
 use tokio::sync::mpsc;
 use tokio::task::{unconstrained, yield_now};
 use tokio::time::{Instant, sleep, timeout};

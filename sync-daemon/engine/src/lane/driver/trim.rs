@@ -8,7 +8,7 @@ use crdt::doc::AnyDoc;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Replicated, VersionVector};
-use sync_daemon_store::internal::storage::policy::Policy;
+use sync_daemon_store::storage::policy::Policy;
 
 use super::offload::{After, Job};
 use super::{LaneStore, Node};

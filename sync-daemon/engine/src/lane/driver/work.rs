@@ -3,11 +3,11 @@
 use crdt::VersionVector;
 use crdt::doc::{AnyDoc, Rollback};
 use crdt::sync::{DocId, Kind, Millis, Offloaded, OpenError, Role};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::platform::Queue;
-use sync_daemon_store::internal::reserved::is_reserved;
-use sync_daemon_store::internal::storage::Read;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::platform::Queue;
+use sync_daemon_store::reserved::is_reserved;
+use sync_daemon_store::storage::Read;
 use tokio::sync::oneshot;
 
 use super::membership::is_only_readable;

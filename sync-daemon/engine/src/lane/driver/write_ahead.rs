@@ -13,8 +13,8 @@ use crdt::doc::{AnyDoc, Rollback, TentativeEdit};
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Kind, Millis, Offloaded};
 use crdt::{Delta, Replicated, Span, VersionVector};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{Guard, Record, Storage, Swap, Violation};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{Guard, Record, Storage, Swap, Violation};
 
 use super::Node;
 use super::write_batch::WriteBatch;
@@ -273,7 +273,7 @@ mod tests {
     use crdt::counter::BoundedCounter;
 
     use crate::testing::{daemon_in, start};
-    use sync_daemon_store::internal::error::PeerError;
+    use sync_daemon_store::error::PeerError;
 
     #[tokio::test]
     async fn no_rights_are_spent_after_the_store_has_failed() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Delta, Replicated};
-use sync_daemon_store::internal::storage::Record;
+use sync_daemon_store::storage::Record;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::Node;

@@ -4,8 +4,8 @@
 
 use crdt::internal::sorted::SortedMap;
 use serde::Serialize;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{SideWrite, Space};
 
 use super::{HEARTBEAT_LASTS_MS, Loaded, PATIENCE, Row, Scope};
 use crate::members::entry::{Links, PARTS};

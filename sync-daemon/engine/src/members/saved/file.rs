@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
 
 use super::{Loaded, Row, Scope};
 use crate::members::offers::Offer;

@@ -1,7 +1,7 @@
 //! [`Released`]: migrates the members that release 0.5.0 keeps as records of its store.
 
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::{SideWrite, Space};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{SideWrite, Space};
 
 use super::{HEARTBEAT_LASTS_MS, Loaded, PATIENCE};
 use crate::members::directory::Remembered;

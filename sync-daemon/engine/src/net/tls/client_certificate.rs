@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use sync_daemon_store::internal::error::StartError;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio_rustls::rustls::client::ResolvesClientCert;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{ClientConfig, SignatureScheme};

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdt::sync::internal::mesh::Origin;
+use crdt::sync::mesh::Origin;
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::platform::wall_clock_ms;
+use sync_daemon_store::platform::wall_clock_ms;
 
 use super::{Driver, NOT_NEEDED, lock, outdated};
 use crate::members::{Attendance, Author, Directory, Entries, Standing, author_of_row};

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::LinkId;
-use crdt::sync::internal::mesh::Line;
+use crdt::sync::mesh::Line;
 use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep, timeout};
 

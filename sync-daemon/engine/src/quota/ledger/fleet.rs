@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
-use sync_daemon_store::internal::storage::accounts::{Account, Amount};
-use sync_daemon_store::internal::storage::services::Owned;
+use sync_daemon_store::storage::accounts::{Account, Amount};
+use sync_daemon_store::storage::services::Owned;
 use tokio::time::Instant;
 
 use super::Ledger;

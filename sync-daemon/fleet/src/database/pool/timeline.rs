@@ -5,7 +5,7 @@
 use std::sync::{Mutex, Once, PoisonError};
 
 use crdt::internal::sorted::SortedMap;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio_postgres::{Client, Error};
 
 use super::QueryError;

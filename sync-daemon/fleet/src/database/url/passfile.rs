@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::throttle::warn_throttled;
 
 /// The password of the first line that matches this host, port, database and user.
 pub(super) fn find(file: &Path, login: [&str; 4]) -> Option<Vec<u8>> {

@@ -3,8 +3,8 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use sync_daemon_engine::internal::net::tls::{Certificate, Check, Trust, client_certificate};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::net::tls::{Certificate, Check, Trust, client_certificate};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio_postgres::Config;
 use tokio_postgres::config::{SslMode, SslNegotiation};
 use tokio_rustls::rustls::{ClientConfig, SupportedProtocolVersion, version};

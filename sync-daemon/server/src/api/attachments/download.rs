@@ -4,11 +4,11 @@ use axum::body::Body;
 use futures_util::{StreamExt, stream};
 use hyper::header::{self, HeaderName, HeaderValue};
 use hyper::{Method, StatusCode};
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::attachments::{Attachment, AttachmentError, PIECE_BYTES, Reader};
-use sync_daemon_engine::internal::net::budget::Budget;
-use sync_daemon_services::internal::auth::Denied;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::attachments::{Attachment, AttachmentError, PIECE_BYTES, Reader};
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::auth::Denied;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::{range, selected, target};
 use crate::api::Request;

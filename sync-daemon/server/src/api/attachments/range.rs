@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use hyper::StatusCode;
-use sync_daemon_engine::internal::attachments::PIECE_BYTES;
+use sync_daemon_engine::attachments::PIECE_BYTES;
 
 use crate::api::problem::Problem;
 

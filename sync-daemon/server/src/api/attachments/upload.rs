@@ -4,11 +4,9 @@ use std::ops::Range;
 
 use crdt::sync::DocId;
 use hyper::{StatusCode, header};
-use sync_daemon_engine::internal::attachments::upload::{Upload, UploadError};
-use sync_daemon_engine::internal::attachments::{
-    AttachmentError, FileHash, PIECE_BYTES, UNKNOWN_TYPE, is_media_type,
-};
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::attachments::upload::{Upload, UploadError};
+use sync_daemon_engine::attachments::{AttachmentError, FileHash, PIECE_BYTES, UNKNOWN_TYPE, is_media_type};
+use sync_daemon_store::platform;
 
 use super::{permitted_doc, range, selected, target};
 use crate::api::Request;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::json;
-use sync_daemon_store::internal::feed::{ChangePage, Cursor};
+use sync_daemon_store::feed::{ChangePage, Cursor};
 use tokio::time::Instant;
 
 use super::reader::Reader;

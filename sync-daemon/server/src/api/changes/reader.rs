@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use crdt::sync::Interest;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_services::internal::changes::Feed;
-use sync_daemon_store::internal::feed::{ChangePage, ChangeQuery, FeedError};
+use sync_daemon_engine::access::Granted;
+use sync_daemon_services::changes::Feed;
+use sync_daemon_store::feed::{ChangePage, ChangeQuery, FeedError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use sync_daemon_engine::internal::access::Granted;
+use sync_daemon_engine::access::Granted;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 

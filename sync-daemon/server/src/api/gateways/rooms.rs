@@ -7,7 +7,7 @@ use crdt::sync::{DocId, Interest, Kind};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
-use sync_daemon_engine::internal::net::budget::Budget;
+use sync_daemon_engine::net::budget::Budget;
 
 use super::message_stream::MessageStream;
 use crate::api::docs::{flag, gone, readable_doc, wait_time};

@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use sync_daemon_engine::internal::net::address::{is_host_name, split_port};
+use sync_daemon_engine::net::address::{is_host_name, split_port};
 
 use super::Page;
 

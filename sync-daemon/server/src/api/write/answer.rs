@@ -3,9 +3,9 @@
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
 use serde::Serialize;
-use sync_daemon_services::internal::command::{CommandOutcome, CommandReply};
-use sync_daemon_services::internal::content::json::Conflict;
-use sync_daemon_services::internal::decision::receipt::Receipt;
+use sync_daemon_services::command::{CommandOutcome, CommandReply};
+use sync_daemon_services::content::json::Conflict;
+use sync_daemon_services::decision::receipt::Receipt;
 
 use crate::api::etag::add_etag;
 use crate::api::response::{self, Response};

@@ -1,8 +1,8 @@
 //! `?base=ETAG`: names the version that a writer has read.
 
-use sync_daemon_services::internal::decision::base::OnBase;
-use sync_daemon_services::internal::decision::etag::ETag;
-use sync_daemon_services::internal::decision::intent::Intent;
+use sync_daemon_services::decision::base::OnBase;
+use sync_daemon_services::decision::etag::ETag;
+use sync_daemon_services::decision::intent::Intent;
 
 use super::refused;
 use crate::api::Request;

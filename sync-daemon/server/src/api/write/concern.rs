@@ -5,10 +5,10 @@ use std::time::Duration;
 use crdt::VersionVector;
 use crdt::sync::DocId;
 use hyper::StatusCode;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::write_concern::{Outcome, WriteConcern};
-use sync_daemon_services::internal::command::{CommandOutcome, CommandReply, parse_disks};
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
+use sync_daemon_services::command::{CommandOutcome, CommandReply, parse_disks};
+use sync_daemon_store::error::PeerError;
 
 use crate::api::Request;
 use crate::api::docs::wait_time;

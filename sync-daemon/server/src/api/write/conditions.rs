@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crdt::sync::DocId;
 use hyper::StatusCode;
-use sync_daemon_services::internal::decision::etag::Preconditions;
-use sync_daemon_services::internal::decision::intent::Intent;
+use sync_daemon_services::decision::etag::Preconditions;
+use sync_daemon_services::decision::intent::Intent;
 
 use crate::api::problem::Problem;
 use crate::api::response::{self, Response};

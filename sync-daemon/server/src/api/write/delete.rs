@@ -1,8 +1,8 @@
 //! `DELETE /v1/doc/NAME`.
 
 use hyper::StatusCode;
-use sync_daemon_services::internal::decision;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_services::decision;
+use sync_daemon_store::error::PeerError;
 
 use super::concern::{self, Concern};
 use super::conditions::Conditions;

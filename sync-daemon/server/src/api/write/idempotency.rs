@@ -2,8 +2,8 @@
 
 use hyper::StatusCode;
 use hyper::header::{IF_MATCH, IF_NONE_MATCH};
-use sync_daemon_services::internal::decision::idempotency::{KeyedRequest, digest};
-use sync_daemon_services::internal::decision::intent::Intent;
+use sync_daemon_services::decision::idempotency::{KeyedRequest, digest};
+use sync_daemon_services::decision::intent::Intent;
 
 use super::base;
 use crate::api::Request;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use crdt::VersionVector;
 use crdt::sync::{DocId, Role};
 use hyper::StatusCode;
-use sync_daemon_services::internal::auth::Denied;
-use sync_daemon_services::internal::decision::edit::Edit;
-use sync_daemon_services::internal::decision::idempotency::KeyedRequest;
-use sync_daemon_services::internal::decision::intent::Intent;
-use sync_daemon_services::internal::decision::receipt::Receipt;
-use sync_daemon_services::internal::decision::task::Task;
+use sync_daemon_services::auth::Denied;
+use sync_daemon_services::decision::edit::Edit;
+use sync_daemon_services::decision::idempotency::KeyedRequest;
+use sync_daemon_services::decision::intent::Intent;
+use sync_daemon_services::decision::receipt::Receipt;
+use sync_daemon_services::decision::task::Task;
 
 use super::answer::Answer;
 use super::concern::Concern;

@@ -1,10 +1,10 @@
 //! The response to each [`Refusal`].
 
 use hyper::StatusCode;
-use sync_daemon_engine::internal::quota::{Exceeded, Limit};
-use sync_daemon_services::internal::auth::Denied;
-use sync_daemon_services::internal::content::native::NativeError;
-use sync_daemon_services::internal::decision::refusal::Refusal;
+use sync_daemon_engine::quota::{Exceeded, Limit};
+use sync_daemon_services::auth::Denied;
+use sync_daemon_services::content::native::NativeError;
+use sync_daemon_services::decision::refusal::Refusal;
 
 use crate::api::docs::{gone, not_found, not_yet};
 use crate::api::problem::Problem;

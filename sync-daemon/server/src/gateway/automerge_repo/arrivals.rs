@@ -13,9 +13,9 @@ use std::time::Duration;
 use crdt::ReplicaId;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{Broadcast, DocId};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_engine::internal::wire::Refusal;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::wire::Refusal;
 use tokio::time::Instant;
 
 use crate::gateway::SEARCH;

@@ -13,10 +13,10 @@ use crdt::automerge::repo::Session;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{Basis, DocId, IdUser, Millis, Role, Sender};
 use crdt::{ApplyError, Delta, ReplicaId, Replicated, Span};
-use sync_daemon_engine::internal::authors::uses::ALL_EVENTS;
-use sync_daemon_engine::internal::authors::{Identity, Patience};
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::authors::uses::ALL_EVENTS;
+use sync_daemon_engine::authors::{Identity, Patience};
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::platform;
 
 /// How far the date of a change that was just made may be from the daemon's clock, in milliseconds.
 const JUST_NOW: Millis = 3_000;

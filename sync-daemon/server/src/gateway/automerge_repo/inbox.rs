@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::automerge::repo::Ephemeral;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::Notify;
 
 use crate::gateway::AT_ONCE;

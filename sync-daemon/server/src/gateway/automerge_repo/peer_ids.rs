@@ -9,9 +9,9 @@ use crdt::ReplicaId;
 use crdt::automerge::repo::Ephemeral;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::Millis;
-use sync_daemon_engine::internal::authors::{Identity, report_refusal};
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::authors::{Identity, report_refusal};
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::platform;
 
 /// How often the presence that reserves a peer id is renewed, in milliseconds.
 const RENEW_EVERY: Millis = 5_000;

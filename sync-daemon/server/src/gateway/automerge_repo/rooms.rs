@@ -14,11 +14,11 @@ use crdt::sync::{Broadcast, DocId, Millis, SMALL_PRESENCE_BYTES};
 use crdt::{ReplicaId, VersionVector};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
-use sync_daemon_engine::internal::authors::Identity;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::{Command, Driver};
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_engine::internal::wire::Refusal;
+use sync_daemon_engine::authors::Identity;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::{Command, Driver};
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_engine::wire::Refusal;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{OnceCell, broadcast, mpsc};
 use tokio::time::Instant;
@@ -321,7 +321,7 @@ async fn carry(rooms: Arc<Rooms>, documents: Documents, mut asked: mpsc::Receive
     loop {
         tokio::select! {
             event = events.recv() => match event {
-                Ok(sync_daemon_engine::internal::event::Event::Presence { doc, from, value: Some(value) }) => {
+                Ok(sync_daemon_engine::event::Event::Presence { doc, from, value: Some(value) }) => {
                     rooms.receive_presence(&documents, doc, from, &value).await;
                 }
                 Err(RecvError::Closed) => return,

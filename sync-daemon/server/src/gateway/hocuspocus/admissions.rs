@@ -9,12 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::net::budget::Permit;
-use sync_daemon_engine::internal::wire::{Code, Refusal};
-use sync_daemon_services::internal::auth::{Action, Authenticator, Forwarded, Question};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::net::budget::Permit;
+use sync_daemon_engine::wire::{Code, Refusal};
+use sync_daemon_services::auth::{Action, Authenticator, Forwarded, Question};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

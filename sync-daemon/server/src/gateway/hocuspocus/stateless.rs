@@ -7,8 +7,8 @@ use bytes::Bytes;
 use crdt::codec::{DecodeError, Reader, Writer};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::internal::quota::Allowance;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::quota::Allowance;
+use sync_daemon_store::throttle::warn_throttled;
 
 use crate::gateway::hub::{Hub, Inbox, Membership};
 use crate::gateway::yjs::Way;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crdt::sync::{DocId, Interest};
 use serde::{Serialize, Serializer};
-use sync_daemon_store::internal::storage::shared::Subscription;
+use sync_daemon_store::storage::shared::Subscription;
 use tokio::time::Instant;
 
 use super::notice::Connection;

@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::access::Granted;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::access::Granted;
+use sync_daemon_store::platform;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::watch;
 
 use super::notice::{Connection, Recipients};

@@ -9,7 +9,7 @@ use crdt::doc::AnyDoc;
 use crdt::sync::DocId;
 use crdt::yjs::Message;
 use crdt::{Replicated, VersionVector};
-use sync_daemon_engine::internal::documents::Documents;
+use sync_daemon_engine::documents::Documents;
 use tokio::sync::broadcast;
 
 use super::Way;

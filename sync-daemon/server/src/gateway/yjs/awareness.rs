@@ -14,11 +14,11 @@ use crdt::yjs::{Awareness, Message};
 use crdt::{ReplicaId, Span};
 use serde::Serialize;
 use serde::de::IgnoredAny;
-use sync_daemon_engine::internal::authors::{Identity, may_show_as, report_refusal};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::authors::{Identity, may_show_as, report_refusal};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 

@@ -7,9 +7,9 @@
 use crdt::sync::Sender;
 use crdt::yjs::YjsDoc;
 use crdt::{ApplyError, ReplicaId, Replicated, Span, VersionVector};
-use sync_daemon_engine::internal::authors::{Patience, attribute_yjs_update};
-use sync_daemon_engine::internal::net::budget::{Budget, Permit};
-use sync_daemon_store::internal::backoff::Backoff;
+use sync_daemon_engine::authors::{Patience, attribute_yjs_update};
+use sync_daemon_engine::net::budget::{Budget, Permit};
+use sync_daemon_store::backoff::Backoff;
 
 /// The ticks between two requests for an update that was withheld double from the first value to the second.
 const FIRST_BACKOFF: u32 = 4;

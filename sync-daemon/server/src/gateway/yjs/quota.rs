@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crdt::sync::DocId;
 use crdt::yjs::YjsDoc;
-use sync_daemon_engine::internal::quota::{Allowance, Exceeded};
-use sync_daemon_engine::internal::wire::Refusal;
+use sync_daemon_engine::quota::{Allowance, Exceeded};
+use sync_daemon_engine::wire::Refusal;
 
 use super::session::{Input, NOTHING};
 

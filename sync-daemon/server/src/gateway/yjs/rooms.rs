@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::event::Event;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::error::PeerError;
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::event::Event;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::error::PeerError;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;

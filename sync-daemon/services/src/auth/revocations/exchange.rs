@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sync_daemon_store::internal::backoff::Backoff;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::time::Instant;
 
 use super::{Entry, PAUSE, Revocations};

@@ -9,10 +9,10 @@ mod tests;
 use std::future::ready;
 use std::sync::Arc;
 
-use sync_daemon_engine::internal::neighbours::{AskError, Neighbour, Neighbours, Topic};
-use sync_daemon_engine::internal::peers::Peers;
-use sync_daemon_engine::internal::tasks::Tasks;
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_engine::neighbours::{AskError, Neighbour, Neighbours, Topic};
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::tasks::Tasks;
+use sync_daemon_store::throttle::warn_throttled;
 
 use super::list::List;
 use super::{Entry, PAUSE};

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::Interest;
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::internal::access::fingerprint;
+use sync_daemon_engine::access::fingerprint;
 use thiserror::Error;
 
 use super::withdrawals::MAX_KEPT;

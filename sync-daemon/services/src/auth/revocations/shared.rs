@@ -7,11 +7,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::shared::SharedStore;
-use sync_daemon_store::internal::storage::{SideWrite, Space, Swap};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::storage::{SideWrite, Space, Swap};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::Mutex;
 
 use super::list::List;

@@ -3,7 +3,7 @@
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use sync_daemon_engine::internal::access::fingerprint;
+use sync_daemon_engine::access::fingerprint;
 
 /// The longest name in the list, in bytes. OpenID Connect limits subjects to this length.
 const MAX_NAME: usize = 255;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock};
 
 use crdt::sync::Interest;
-use sync_daemon_engine::internal::access::short_fingerprint;
+use sync_daemon_engine::access::short_fingerprint;
 
 use super::Target;
 use crate::auth::BadGrant;

@@ -3,15 +3,15 @@
 use std::io::Read;
 use std::path::Path;
 
-use sync_daemon_fleet::internal::{Importer, StoreUrl};
-use sync_daemon_store::internal::lease::floor;
-use sync_daemon_store::internal::storage::Space;
+use sync_daemon_fleet::{Importer, StoreUrl};
+use sync_daemon_store::lease::floor;
+use sync_daemon_store::storage::Space;
 
 use super::{Content, Contents, Incomplete, RestoreError, Summary, read};
 use crate::auth::revocations;
 
-impl From<sync_daemon_fleet::internal::ImportError> for RestoreError {
-    fn from(error: sync_daemon_fleet::internal::ImportError) -> Self {
+impl From<sync_daemon_fleet::ImportError> for RestoreError {
+    fn from(error: sync_daemon_fleet::ImportError) -> Self {
         RestoreError::Database(error.0)
     }
 }

@@ -54,7 +54,7 @@ impl JsonOptions {
     /// Stores the arrays of plain values at `pattern` as add-wins sets. An automerge document has none.
     ///
     /// ```
-    /// # use sync_daemon_services::internal::content::json::JsonOptions;
+    /// # use sync_daemon_services::content::json::JsonOptions;
     /// assert!(JsonOptions::default().set("/cards/*/tags").check().is_ok());
     /// ```
     #[must_use]
@@ -65,7 +65,7 @@ impl JsonOptions {
     /// Matches the elements of the arrays at `pattern` by their field `field`.
     ///
     /// ```
-    /// # use sync_daemon_services::internal::content::json::JsonOptions;
+    /// # use sync_daemon_services::content::json::JsonOptions;
     /// assert!(JsonOptions::default().key("/rows", "sku").check().is_ok());
     /// ```
     #[must_use]
@@ -78,7 +78,7 @@ impl JsonOptions {
     /// programs that predate those refuse the document.
     ///
     /// ```
-    /// # use sync_daemon_services::internal::content::json::JsonOptions;
+    /// # use sync_daemon_services::content::json::JsonOptions;
     /// assert!(JsonOptions::default().movable("/columns/*/cards/*").check().is_ok());
     /// ```
     #[must_use]
@@ -90,7 +90,7 @@ impl JsonOptions {
     /// for a template or a reset unless a rule says so. Only a `Doc` takes this.
     ///
     /// ```
-    /// # use sync_daemon_services::internal::content::json::JsonOptions;
+    /// # use sync_daemon_services::content::json::JsonOptions;
     /// let options = JsonOptions::default().declared().template("/days/*").resettable("/unread");
     /// assert!(options.check().is_ok());
     /// ```
@@ -122,7 +122,7 @@ impl JsonOptions {
     /// selects them. JavaScript reads such a value as an `ImmutableString`.
     ///
     /// ```
-    /// # use sync_daemon_services::internal::content::json::JsonOptions;
+    /// # use sync_daemon_services::content::json::JsonOptions;
     /// assert!(JsonOptions::default().plain_strings().text("/body").check().is_ok());
     /// ```
     #[must_use]
@@ -134,7 +134,7 @@ impl JsonOptions {
     /// The paths of a patch can then lead into a text, and a new value in one of those forms becomes a text.
     ///
     /// ```
-    /// # use sync_daemon_services::internal::content::json::JsonOptions;
+    /// # use sync_daemon_services::content::json::JsonOptions;
     /// assert!(JsonOptions::default().rich().check().is_ok());
     /// ```
     #[must_use]

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use crdt::sync::{Attribution, Authors, DocId, Document, Kind, Sender};
 use crdt::{Replicated, Span};
-use sync_daemon_engine::internal::authors::{Identity, Patience};
-use sync_daemon_engine::internal::documents::Documents;
-use sync_daemon_engine::internal::lane::driver::Driver;
-use sync_daemon_store::internal::platform;
+use sync_daemon_engine::authors::{Identity, Patience};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_store::platform;
 
 use super::NativeError;
 

@@ -4,7 +4,7 @@ use crdt::codec::{DecodeError, Reader};
 use crdt::sync::Kind;
 use crdt::yjs::YjsDoc;
 use crdt::{ApplyError, Replicated};
-use sync_daemon_engine::internal::authors::attribute_yjs_update;
+use sync_daemon_engine::authors::attribute_yjs_update;
 
 use super::{NativeError, Rules, format_name};
 

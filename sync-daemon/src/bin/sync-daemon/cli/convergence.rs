@@ -7,8 +7,8 @@ mod unseen;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::DocId;
 use sync_daemon::{LinkStatus, MemberStatus, PeerStatus, Status, StuckDocument};
-use sync_daemon_engine::internal::status::DEFAULT_LISTED;
-use sync_daemon_services::internal::devices::Comparison;
+use sync_daemon_engine::status::DEFAULT_LISTED;
+use sync_daemon_services::devices::Comparison;
 
 use super::backup::progress::count;
 use super::client::Client;

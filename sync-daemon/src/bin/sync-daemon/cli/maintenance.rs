@@ -7,7 +7,7 @@ use anyhow::{Context, anyhow, bail};
 use clap::{Args, Subcommand};
 use hyper::{Method, StatusCode};
 use sync_daemon::{Freed, StartError};
-use sync_daemon_services::internal::freeing::Compacted;
+use sync_daemon_services::freeing::Compacted;
 
 use super::SUCCESS;
 use super::backup::progress::count;

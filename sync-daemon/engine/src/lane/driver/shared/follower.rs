@@ -7,11 +7,11 @@ use crdt::sync::deleted_prefixes::DeletedPrefixes;
 use crdt::sync::{Broadcast, DocId, Document, Interest, Kind, Millis};
 use crdt::{Delta, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::storage::shared::{
+use sync_daemon_store::storage::shared::{
     Failure, Loaded, Mailbox, Page, Predecessor, Report, SharedStore, Signal, Topic, Update, Want,
 };
-use sync_daemon_store::internal::storage::{Read, Record};
-use sync_daemon_store::internal::throttle::warn_throttled;
+use sync_daemon_store::storage::{Read, Record};
+use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::oneshot;
 
 use super::damage::Damage;

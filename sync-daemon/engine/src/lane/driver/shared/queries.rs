@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use crdt::sync::DocId;
 use futures_util::future::BoxFuture;
-use sync_daemon_store::internal::backoff::Backoff;
-use sync_daemon_store::internal::error::PeerError;
-use sync_daemon_store::internal::storage::shared::{Failure, Mailbox, Page, Report, SharedStore, Want};
-use sync_daemon_store::internal::storage::{Read, Record};
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::shared::{Failure, Mailbox, Page, Report, SharedStore, Want};
+use sync_daemon_store::storage::{Read, Record};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

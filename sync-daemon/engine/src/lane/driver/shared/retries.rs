@@ -2,7 +2,7 @@
 
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Millis};
-use sync_daemon_store::internal::backoff::Backoff;
+use sync_daemon_store::backoff::Backoff;
 
 /// The pause after a failure doubles from the first value to the second.
 const FIRST_PAUSE: Millis = 500;

@@ -6,8 +6,8 @@
 
 use crdt::VersionVector;
 use crdt::sync::{DocId, Kind, Millis};
-use sync_daemon_store::internal::platform;
-use sync_daemon_store::internal::storage::Violation;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Violation;
 
 use super::working_set::Stored;
 use crate::lane::driver::write_ahead::Resend;

@@ -3,7 +3,7 @@
 use crdt::VersionVector;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Kind, Millis};
-use sync_daemon_store::internal::storage::shared::{Subscription, Update};
+use sync_daemon_store::storage::shared::{Subscription, Update};
 use tokio::sync::oneshot;
 
 /// How long a document or a prefix is followed after its last use.

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use sync_daemon_engine::internal::engine::Settings;
-use sync_daemon_engine::internal::testing::{Running, daemon, start};
+use sync_daemon_engine::engine::Settings;
+use sync_daemon_engine::testing::{Running, daemon, start};
 
 use super::*;
 use crate::auth::revocations::Target;

@@ -5,7 +5,7 @@ use hyper::Method;
 use serde::de::DeserializeOwned;
 use sync_daemon::Status;
 use sync_daemon::internal::http::encode_percent;
-use sync_daemon_services::internal::devices::Comparison;
+use sync_daemon_services::devices::Comparison;
 
 use crate::cli::client::Client;
 

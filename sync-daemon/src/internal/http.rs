@@ -1,13 +1,13 @@
 //! What the program needs to reach a daemon over HTTP, and to check its settings before it starts one.
 
-use sync_daemon_engine::internal::net::address::Target;
-use sync_daemon_engine::internal::net::tls;
-use sync_daemon_store::internal::error::StartError;
+use sync_daemon_engine::net::address::Target;
+use sync_daemon_engine::net::tls;
+use sync_daemon_store::error::StartError;
 
 use crate::config::PeerConfig;
-pub use sync_daemon_server::internal::describe_routes as routes;
-pub use sync_daemon_server::internal::{check_host, check_origin};
-pub use sync_daemon_services::internal::http_client::requests::{
+pub use sync_daemon_server::describe_routes as routes;
+pub use sync_daemon_server::{check_host, check_origin};
+pub use sync_daemon_services::http_client::requests::{
     Answer, Connection, Problem, ask, encode_percent, get, post_json, send_json, stream,
 };
 
