@@ -1,4 +1,4 @@
-//! Tests the table of nodes through whole documents. `.ci/compatibility` compares the same sessions with a release.
+//! Tests the table of nodes through whole documents. `.ci/compatibility` has a release load the files of the same sessions.
 
 mod board;
 #[cfg(feature = "serde")]
