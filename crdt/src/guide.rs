@@ -103,7 +103,7 @@
 //! | `serde` | `serde-types`; `put_value`, `reconcile` and `hydrate`; module `plain`: serde support for the visible content |
 //! | `json` | `Value::to_json`, `from_json` and `parse_json`: JSON without loss. It enables `serde` |
 //! | `kit` | module `testkit`: the convergence kit for your own types, without documents |
-//! | `testkit` | `kit`, its models of documents, and the network simulator |
+//! | `testkit` | `kit`, and its models of documents |
 //! | `proptest` | module `strategy`: strategies for property tests |
 //! | `arbitrary` | `Arbitrary` for plain values, versions and schedules, for use in fuzz targets |
 //!

@@ -1,2 +1,2 @@
 #![no_main]
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| crdt_kit::targets::network(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| crdt_sim::network::fuzz(bytes));

@@ -4,7 +4,7 @@
 // 2. Nothing vanishes silently.
 // 3. Nothing is invented.
 //
-// The modules in `laws/` follow those of the same names in `crdt/testkit/src/intent/generated/`.
+// The modules in `laws/` follow those of the same names in `fuzz/sim/src/intent/generated/`.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkSeed } from './laws/script.mjs'

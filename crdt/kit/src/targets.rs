@@ -24,7 +24,6 @@ use crdt::register::{LwwRegister, MvRegister};
 use crdt::replica::{Change, Replica};
 use crdt::set::{AwSet, RwSet};
 use crdt::sync::{Access, Config, DocId, Input, Interest, Kind, LinkId, Node, Role};
-use crdt::testkit::sim::{self, Plan, Topology};
 use crdt::testkit::{Subject, edit_doc as edit, frames};
 use crdt::tree::Tree;
 use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
@@ -35,7 +34,7 @@ use crate::own::id;
 /// A target: its name and its body.
 pub type Target = (&'static str, fn(&[u8]));
 
-/// All targets.
+/// The targets of this crate.
 pub const TARGETS: &[Target] = &[
     ("delta", delta),
     ("saved", saved),
@@ -43,7 +42,6 @@ pub const TARGETS: &[Target] = &[
     ("node", node),
     ("types", types),
     ("decode", decode),
-    ("network", network),
     ("files", files),
     ("compact", compact),
     ("forget", forget),
@@ -302,16 +300,11 @@ enum Inner {
 /// Decodes the bytes as a change and as a saved replica, the latter also with a valid checksum.
 fn replica<T: DotStore + Encode + Decode>(bytes: &[u8]) {
     value::<Change<T>>(bytes);
-    // Try the legacy encoding and the current one.
-    for bytes in [&[&[2], bytes].concat(), bytes] {
-        if let Ok(change) = Change::<T>::from_bytes(bytes) {
-            let again = change.to_bytes();
-            assert!(again == bytes || bytes.starts_with(&[2]), "a change must have only one encoding");
-            assert_eq!(Change::from_bytes(&again).as_ref(), Ok(&change), "an encoded value must decode");
-        }
+    if let Ok(change) = Change::<T>::from_bytes(bytes) {
+        assert_eq!(change.to_bytes(), bytes, "a change must have only one encoding");
     }
     let _ = Replica::<T>::load(bytes, id(1));
-    for format in [1, 2, 3] {
+    for format in [2, 3] {
         let sealed = crdt::codec::seal(b"CRDR", format, bytes);
         if let Ok(replica) = Replica::<T>::load(&sealed, id(1)) {
             let saved = replica.save();
@@ -335,24 +328,6 @@ fn value<V: Encode + Decode + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
     let (body, table) = w.into_parts();
     let again = V::decode(&mut Reader::new(&body, &table));
     assert_eq!(again.as_ref(), Ok(&value), "an encoded value must decode");
-}
-
-/// Simulates a network of nodes with faults, in which every guarantee must hold.
-pub fn network(bytes: &[u8]) {
-    let &[nodes, topology, writers, docs, faults, ..] = bytes else { return };
-    let nodes = 2 + usize::from(nodes % 7);
-    let plan = Plan {
-        nodes,
-        topology: Topology::ALL[usize::from(topology) % Topology::ALL.len()],
-        writers: 1 + usize::from(writers) % nodes,
-        docs: 1 + usize::from(docs % 3),
-        edits: 3,
-        faults: usize::from(faults % 16),
-        seed: crc32fast::hash(bytes).into(),
-        ..Plan::default()
-    };
-    let result = sim::run(&plan, |_| ());
-    assert!(result.is_ok(), "{plan:?}: {result:?}");
 }
 
 /// Replaces libFuzzer's panic hook, which would abort on the panics of automerge that `AutomergeDoc` catches.

@@ -3,4 +3,6 @@
 #[doc(no_inline)]
 pub use crate::raised::Raised;
 #[doc(no_inline)]
+pub use crate::rng::{Rng, mix};
+#[doc(no_inline)]
 pub use crate::semantics::{Action, Palette, Shown};

@@ -60,8 +60,6 @@ mod frames;
 mod fugue;
 mod guide;
 mod identity;
-#[cfg(feature = "json")]
-pub mod intent;
 mod isolate;
 mod kit;
 mod law;
@@ -87,11 +85,8 @@ mod saved_commands;
 mod schedule;
 pub mod semantics;
 mod shrink;
-#[cfg(feature = "documents")]
-pub mod sim;
-#[cfg(not(feature = "documents"))]
 pub mod sim {
-    //! The topologies of schedules. The network simulator needs the feature `testkit`.
+    //! The topologies of the networks that schedules simulate.
 
     pub use crate::topology::{BadTopology, Topology};
 }

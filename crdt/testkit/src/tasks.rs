@@ -18,8 +18,6 @@
 //! | test a type in another language, or clients with their server | `crdt-fuzz external`, in the `crdt-kit` crate |
 //! | see common bugs | `crdt-fuzz list`, in the `crdt-kit` crate |
 //! | read a failure report | [`reading`] |
-//! | check that documents keep what their users meant | `intent`, with the feature `json` |
-//! | simulate networks of sync nodes | [`sim`] |
 //!
 //! Every byte string is a valid [`Schedule`], with eight bytes per step. Seeds, fuzzers, property tests and
 //! replay files therefore share one generator, and differ only in where the bytes come from.

@@ -1,7 +1,6 @@
-//! Network topologies, and shortest paths in them.
+//! Network topologies.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use crdt_core::messages;
@@ -150,21 +149,6 @@ impl FromStr for Topology {
     }
 }
 
-/// Returns the shortest distance from `from` to each node over weighted links, or `None` if there is no path.
-#[cfg_attr(not(feature = "documents"), allow(dead_code))] // Only the simulator needs it.
-pub(super) fn distances(links: &[Vec<(usize, u64)>], from: usize) -> Vec<Option<u64>> {
-    let mut best = vec![None; links.len()];
-    let mut queue = BinaryHeap::from([Reverse((0, from))]);
-    while let Some(Reverse((at, node))) = queue.pop() {
-        let Some(slot) = best.get_mut(node).filter(|slot| slot.is_none()) else { continue };
-        *slot = Some(at);
-        for (next, weight) in links.get(node).into_iter().flatten() {
-            queue.push(Reverse((at + weight, *next)));
-        }
-    }
-    best
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -174,13 +158,13 @@ mod tests {
         for topology in Topology::ALL {
             for n in [1, 2, 3, 17, 60] {
                 let edges = topology.edges(n, 7);
-                let mut links = vec![vec![]; n];
-                for (a, b) in &edges {
+                let mut component_of = Vec::from_iter(0..n);
+                for &(a, b) in &edges {
                     assert_ne!(a, b);
-                    links[*a].push((*b, 1));
-                    links[*b].push((*a, 1));
+                    let (kept, joined) = (component_of[a], component_of[b]);
+                    component_of.iter_mut().filter(|it| **it == joined).for_each(|it| *it = kept);
                 }
-                assert!(distances(&links, 0).iter().all(Option::is_some), "{topology:?} {n}");
+                assert!(component_of.iter().all(|it| *it == component_of[0]), "{topology:?} {n}");
                 assert_eq!(edges.iter().collect::<BTreeSet<_>>().len(), edges.len());
             }
         }

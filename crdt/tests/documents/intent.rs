@@ -1,6 +1,6 @@
 //! The kit's laws of intent hold for documents.
 
-use crdt::testkit::intent;
+use crdt_sim::intent;
 
 /// `SEEDS=100000` plays more.
 #[test]

@@ -1,7 +1,7 @@
 //! What a write costs in frames and bytes, on simulated networks of every shape.
 
 use crdt::sync::{Input, Interest, Role};
-use crdt::testkit::sim::{Plan, Topology, run};
+use crdt_sim::network::{Plan, Topology, run};
 
 use crate::graphs::{mesh, ring};
 use crate::net::Net;

@@ -17,6 +17,7 @@ mod network;
 mod protocol;
 mod relays;
 mod runs;
+mod simulator;
 mod slow_lines;
 #[path = "../support/mod.rs"]
 mod support;

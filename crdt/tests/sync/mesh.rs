@@ -1,6 +1,6 @@
 //! Simulated nodes that choose their own links.
 
-use crdt::testkit::sim::{Plan, self_heal};
+use crdt_sim::network::{Plan, self_heal};
 
 #[test]
 fn nodes_with_one_seed_survive_deaths_and_a_partition_on_few_links() {

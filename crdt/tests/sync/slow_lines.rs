@@ -1,6 +1,6 @@
 //! A backlog crosses simulated lines of 64 kbit/s and 600 ms about once.
 
-use crdt::testkit::sim::{Backlog, Line, Plan, Topology, catch_up, run_over};
+use crdt_sim::network::{Backlog, Line, Plan, Topology, catch_up, run_over};
 
 /// The most that a catch-up may cost.
 #[derive(Clone, Copy)]

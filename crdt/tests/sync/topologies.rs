@@ -2,7 +2,7 @@
 //!
 //! `TOPOLOGY_SEEDS` sets the number of runs of the long test, and `SEED` its first one.
 
-use crdt::testkit::sim::{Line, Plan, Report, Topology, run_documents};
+use crdt_sim::network::{Line, Plan, Report, Topology, run_documents};
 
 use crate::support::Dice;
 use crate::workload::{Sort, Sorts};

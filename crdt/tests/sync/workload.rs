@@ -9,9 +9,9 @@ use crdt::register::MvRegister;
 use crdt::set::AwSet;
 use crdt::sync::{DocId, Kind};
 use crdt::testkit::edit_doc;
-use crdt::testkit::sim::Workload;
 use crdt::yjs::YjsDoc;
 use crdt::{Crdt, Doc, ReplicaId, Replicated, VersionVector};
+use crdt_sim::network::Workload;
 use yrs::updates::decoder::Decode;
 use yrs::{GetString, Map, Text, Transact};
 

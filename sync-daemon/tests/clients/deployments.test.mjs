@@ -111,7 +111,7 @@ function isInBuildContext(path) {
 }
 
 test('the build context has the sources, and no keys or tokens', () => {
-  const sources = ['Cargo.toml', 'Cargo.lock', 'crdt', 'sync-daemon', 'manual-tests', 'native/ffi', ':(glob)examples/*.rs']
+  const sources = ['Cargo.toml', 'Cargo.lock', 'crdt', 'sync-daemon', 'fuzz/sim', 'manual-tests', 'native/ffi', ':(glob)examples/*.rs']
   const tracked = execFileSync('git', ['ls-files', '--', ...sources], { cwd: ROOT, encoding: 'utf8' }).trim().split('\n')
   assert.ok(tracked.includes('sync-daemon/Cargo.toml'))
   assert.deepEqual(tracked.filter(path => !isInBuildContext(path)), [])

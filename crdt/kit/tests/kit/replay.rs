@@ -8,15 +8,21 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{Access, Config, DocId, Input, Kind, LinkId, Node, Role};
 use crdt::testkit::{edit_doc, frames};
 use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
-use crdt_kit::targets::{attack, victim};
+use crdt_kit::targets::{TARGETS, Target, attack, victim};
 use proptest::prelude::*;
 
 const CORPUS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/corpus");
 
+/// The kit's targets, and that of the network simulator.
+fn targets() -> impl Iterator<Item = Target> {
+    let network: Target = ("network", crdt_sim::network::fuzz);
+    TARGETS.iter().copied().chain([network])
+}
+
 #[test]
 fn corpora_are_replayed() {
     let fuzz = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz");
-    for (name, target) in crdt_kit::TARGETS {
+    for (name, target) in targets() {
         assert!(fuzz.join(format!("fuzz_targets/{name}.rs")).exists(), "{name} has no libFuzzer target");
         let corpus: Vec<_> = std::fs::read_dir(fuzz.join("corpus").join(name)).unwrap().collect();
         assert!(!corpus.is_empty(), "{name} has no corpus");
@@ -152,7 +158,7 @@ fn every_frozen_document_is_a_seed() {
     for saved in [whole, doc.save_shallow(), doc.save(), large.save(), large.save_quickly()] {
         newest = newest.max(saved[4]);
     }
-    assert_eq!(formats, (2..=newest).collect());
+    assert_eq!(formats, (6..=newest).collect());
 }
 
 proptest! {
@@ -166,6 +172,6 @@ proptest! {
     #[test]
     #[ignore = "slow"]
     fn arbitrary_bytes_violate_no_guarantee(bytes in prop::collection::vec(any::<u8>(), 0..512)) {
-        crdt_kit::TARGETS.iter().for_each(|(_, target)| target(&bytes));
+        targets().for_each(|(_, target)| target(&bytes));
     }
 }
