@@ -2,18 +2,18 @@
 //!
 //! | To | use |
 //! |---|---|
-//! | edit and read a document | [`Peer::transact`], [`Peer::edit`], [`Peer::read`] |
-//! | edit and read a counter, a set, or a struct of CRDTs | [`Peer::update`], [`Peer::update_ops`], [`Peer::view`] |
-//! | list documents | [`Peer::list_docs`], [`Peer::doc_info`] |
-//! | attach files | [`Peer::attachments`] |
-//! | drop a local copy | [`Peer::unsubscribe`], [`Peer::forget`] |
+//! | edit and read a document | [`Documents::transact`], [`Documents::edit`], [`Documents::read`] |
+//! | edit and read a counter, a set, or a struct of CRDTs | [`Documents::update`], [`Documents::update_ops`], [`Documents::view`] |
+//! | list documents | [`Documents::list_docs`], [`Documents::doc_info`] |
+//! | attach files | [`Documents::attachments`] |
+//! | drop a local copy | [`Documents::unsubscribe`], [`Documents::forget`] |
 //! | save and restore [versions] | [`Peer::create_version`], [`Peer::restore_version`] |
 //! | take a lock or elect a leader | [`Peer::hold_lease`], [`Peer::acquire_lease`] |
-//! | be notified of changes | [`Peer::events`], [`Peer::patches`], [`Peer::observe`] |
-//! | wait until an edit is on disk | [`Peer::wait_durable`], [`Peer::wait_for`] |
-//! | wait until another user has an edit | [`Peer::wait_seen`] |
+//! | be notified of changes | [`Peer::events`], [`Documents::patches`], [`Peer::observe`] |
+//! | wait until an edit is on disk | [`Documents::wait_durable`], [`Documents::wait_for`] |
+//! | wait until another user has an edit | [`Documents::wait_seen`] |
 //! | show "offline" or "syncing" | [`Peer::progress`] |
-//! | show who is online | [`Peer::set_presence`], [`Peer::presence`] |
+//! | show who is online | [`Documents::set_presence`], [`Documents::presence`] |
 //! | keep offline edits across restarts | [`PeerConfig::data_dir`] |
 //! | link to another device | [`Peer::pair`], [`Peer::join`], [`Peer::connect_stream`] |
 //! | authenticate users | [`PeerConfig::keys`], [`Keys`], [`Grant`] |
@@ -27,9 +27,9 @@
 //! | `cli` | yes | the whole `sync-daemon` program; implies `small-cli`, `transfer`, `fleet` and `gateways` |
 //! | `small-cli` | yes | the program without the fleet, the gateways, `import` and `export` |
 //! | `transfer` | yes | the program's commands `import` and `export`; implies `small-cli` and `gateways` |
-//! | `fault-tests` | yes | the program's commands `soak` and `chaos`; implies `cli` |
 //! | `fleet` | yes | the PostgreSQL store and the Redis bus |
 //! | `gateways` | yes | Yjs and Automerge documents, and the endpoints for their clients |
+//! | `fault-tests` | no | the commands `soak` and `chaos`, for testing the program; implies `cli` |
 //! | `simulation` | no | simulated sockets, clocks and disks, for testing this crate |
 //!
 //! An app that only syncs can use the crate `sync-daemon-client`, which has no server. One that embeds a [`Peer`]

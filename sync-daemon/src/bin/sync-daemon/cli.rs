@@ -41,9 +41,9 @@ use crate::exit_code::{
     CLOSED_PIPE, FAILED, INTERRUPTED, NOT_CONVERGED, SUCCESS, UNREACHABLE, USAGE, WRITE_NOT_RECEIVED,
 };
 use crate::harness::demo;
-#[cfg(feature = "fault-tests")]
+#[cfg(any(test, feature = "fault-tests"))]
 use crate::harness::{chaos, soak};
-use crate::input::{self, duration};
+use crate::input;
 use crate::output::{self, WriteError};
 use crate::signal;
 use client::Unreachable;
@@ -126,10 +126,10 @@ enum Command {
     /// Run a local cluster and watch it sync edits and recover from faults
     Demo(demo::DemoArgs),
     /// Test a local cluster under sustained load and random faults
-    #[cfg(feature = "fault-tests")]
+    #[cfg(any(test, feature = "fault-tests"))]
     Soak(soak::SoakArgs),
     /// Test crash safety by injecting disk, network and clock faults
-    #[cfg(feature = "fault-tests")]
+    #[cfg(any(test, feature = "fault-tests"))]
     Chaos(chaos::ChaosArgs),
     /// Create an editing trace for `demo` from the revisions of a file
     #[command(hide = true)]
@@ -169,9 +169,9 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Authors(command) => authors::run(command).await,
         Command::Manual(command) => manual::run(command).await,
         Command::Demo(args) => until_interrupted(demo::run(args)).await,
-        #[cfg(feature = "fault-tests")]
+        #[cfg(any(test, feature = "fault-tests"))]
         Command::Soak(args) => until_interrupted(soak::run(args)).await,
-        #[cfg(feature = "fault-tests")]
+        #[cfg(any(test, feature = "fault-tests"))]
         Command::Chaos(args) => until_interrupted(chaos::run(args)).await,
         Command::MakeTrace(args) => demo::make(&args),
     };
