@@ -16,8 +16,7 @@ use role::Role;
 ///
 /// The type must also derive `Clone`, `PartialEq` and `Debug`, and a struct `Default` as well. With
 /// `#[crdt(display)]`, `Display` is implemented, too. `#[crdt(name = "Old")]` on the type, a field or a variant sets
-/// the name that typed documents record, so that they still open after it is renamed. With
-/// `#[crdt(legacy_format)]`, new typed documents can be read by releases of this crate whose types cannot evolve.
+/// the name that typed documents record, so that they still open after it is renamed.
 #[proc_macro_derive(Crdt, attributes(crdt))]
 pub fn derive_crdt(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     run(input, |input| {
@@ -301,8 +300,8 @@ fn wants_display(input: &DeriveInput) -> Result<bool, Error> {
                 wanted = true;
             } else if meta.path.is_ident("name") {
                 meta.value()?.parse::<syn::LitStr>()?;
-            } else if !meta.path.is_ident("legacy_format") {
-                return Err(meta.error("the only options are `display`, `legacy_format` and `name = \"…\"`"));
+            } else {
+                return Err(meta.error("the only options are `display` and `name = \"…\"`"));
             }
             Ok(())
         })?;

@@ -41,7 +41,7 @@ fn structure(input: &DeriveInput, role: Role, name: &str, fields: &Fields) -> Re
         members.push(member(&label, role.can_omit(ty, &input.generics), &write));
     }
     let kind = if role == Role::Crdt { quote!(Crdt) } else { quote!(Value) };
-    derived(input, name, &kind, &members)
+    Ok(derived(name, &kind, &members))
 }
 
 fn enumeration(input: &DeriveInput, role: Role, name: &str, data: &DataEnum) -> Result<TokenStream, Error> {
@@ -51,29 +51,22 @@ fn enumeration(input: &DeriveInput, role: Role, name: &str, data: &DataEnum) -> 
         let fields = structure(input, role, &variant_name(input, variant)?, &variant.fields)?;
         members.push(member(&label, true, &quote!(|name| #fields)));
     }
-    derived(input, name, &quote!(Enum), &members)
+    Ok(derived(name, &quote!(Enum), &members))
 }
 
 fn member(label: &str, can_be_added: bool, write: &TokenStream) -> TokenStream {
     quote!(::crdt::codec::DerivedMember { label: #label, can_be_added: #can_be_added, write_type_name: #write })
 }
 
-fn derived(
-    input: &DeriveInput,
-    name: &str,
-    kind: &TokenStream,
-    members: &[TokenStream],
-) -> Result<TokenStream, Error> {
-    let is_legacy = options(&input.attrs)?.iter().any(|option| option.path().is_ident("legacy_format"));
-    Ok(quote! {
+fn derived(name: &str, kind: &TokenStream, members: &[TokenStream]) -> TokenStream {
+    quote! {
         name.derived(&::crdt::codec::Derived {
             rust_type: ::core::any::type_name::<Self>(),
             name: #name,
             kind: ::crdt::codec::DerivedKind::#kind,
-            is_legacy: #is_legacy,
             members: &[#(#members),*],
         })
-    })
+    }
 }
 
 /// The value of `#[crdt(name = "…")]`. Other options belong to other derive macros.

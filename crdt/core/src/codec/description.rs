@@ -20,8 +20,6 @@ const MAX_COUNTERPARTS: usize = 8;
 pub struct Description {
     /// The first one has no name, and the whole type as its only member.
     pub(super) definitions: Vec<Definition>,
-    /// Whether a type is marked `#[crdt(legacy_format)]`. This is not encoded.
-    pub(super) is_legacy: bool,
 }
 
 /// What a derived type is. The fields of a variant count as a struct.
@@ -60,11 +58,6 @@ impl Description {
     /// Whether the type contains a derived enum, of which its name tells nothing.
     pub fn has_enums(&self) -> bool {
         self.definitions.iter().any(|definition| definition.kind == DerivedKind::Enum)
-    }
-
-    /// Whether new documents of the type are to have no frames.
-    pub fn is_legacy(&self) -> bool {
-        self.is_legacy
     }
 
     /// Returns `None` if the two types differ only in members that were added at the end of a struct or enum.
@@ -245,7 +238,7 @@ impl Decode for Description {
         if definitions.first().is_none_or(|root| root.members.len() != 1) {
             return Err(r.invalid("a description does not begin with the whole type"));
         }
-        Ok(Description { definitions, is_legacy: false })
+        Ok(Description { definitions })
     }
 }
 

@@ -57,7 +57,6 @@ pub struct Derived<'a> {
     pub rust_type: &'static str,
     pub name: &'static str,
     pub kind: DerivedKind,
-    pub is_legacy: bool,
     pub members: &'a [DerivedMember],
 }
 
@@ -104,13 +103,7 @@ impl TypeName {
     pub(crate) fn describe(write_type_name: fn(&mut TypeName)) -> Description {
         let mut name = TypeName { describing: Some(Describing::default()), ..TypeName::default() };
         let members = &[DerivedMember { label: "", can_be_added: false, write_type_name }];
-        name.derived(&Derived {
-            rust_type: "",
-            name: "",
-            kind: DerivedKind::Value,
-            is_legacy: false,
-            members,
-        });
+        name.derived(&Derived { rust_type: "", name: "", kind: DerivedKind::Value, members });
         name.describing.unwrap_or_default().description
     }
 
@@ -156,14 +149,13 @@ impl TypeName {
 
 impl Describing {
     /// Adds the definition of a type unless it is there already, and returns its index.
-    fn define(&mut self, &Derived { rust_type, name, kind, is_legacy, members }: &Derived<'_>) -> usize {
+    fn define(&mut self, &Derived { rust_type, name, kind, members }: &Derived<'_>) -> usize {
         if let Some(index) = self.defined.iter().position(|defined| *defined == (rust_type, name)) {
             return index;
         }
         let (index, outer_mentions) = (self.defined.len(), take(&mut self.mentions));
         self.defined.push((rust_type, name));
         self.description.definitions.push(Definition { name: name.into(), kind, members: Vec::new() });
-        self.description.is_legacy |= is_legacy;
         let members = members.iter().map(|member| self.member(member)).collect();
         self.description.definitions[index].members = members;
         self.mentions = outer_mentions;

@@ -162,9 +162,8 @@ impl Decoder {
 
     /// The marks for the reader's next entry, as events.
     pub(super) fn marks(&self) -> impl Iterator<Item = Dot> + use<> {
-        let may_mark = !self.schemas.lacks_marks() || self.is_first_to_mark();
-        let marks = if may_mark { self.schemas.marks() } else { Vec::new() };
-        marks.into_iter().map(|mark| Dot::new(mark, 1))
+        let marks = self.is_first_to_mark().then(|| self.schemas.marks());
+        marks.into_iter().flatten().map(|mark| Dot::new(mark, 1))
     }
 
     /// Notes that the reader has appended an entry, whose effect its state has already.

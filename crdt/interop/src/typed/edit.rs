@@ -284,7 +284,7 @@ impl TypedDoc {
     where
         O: PureOp + Encode + Decode + Send + 'static,
     {
-        if !decoder.schemas().is_marking_due() {
+        if !decoder.schemas().lacks_marks() {
             return None;
         }
         decoder.marks().for_each(|mark| log.pass(mark));

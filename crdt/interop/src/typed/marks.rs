@@ -1,8 +1,8 @@
 //! Marks: the description of a type, cut into pieces that have the form of replica ids. `docs/internals/formats.md`
 //! specifies them.
 //!
-//! Releases that know no headers refuse any unknown bytes in a payload, and their snapshots keep nothing but the
-//! state. The state lists the events that it has seen, though, so an event without effect is both accepted and kept.
+//! They describe the entries that have no header, which earlier releases have stored. A state lists the events that it
+//! has seen, so every snapshot keeps an event without effect, even one by a release that knows no headers.
 
 use crdt_core::ReplicaId;
 use crdt_core::codec::{Reader, Writer};
@@ -13,7 +13,7 @@ use super::payload::{Fingerprint, fingerprint};
 const PREFIX: [u8; 4] = *b"\xfftyp";
 const PIECE_BYTES: usize = 5;
 
-/// The marks of an encoded description. The first one alone refers to a description that the document has.
+/// The marks of an encoded description.
 pub(super) fn of(description: &[u8]) -> impl Iterator<Item = ReplicaId> + use<> {
     let (mut w, writer) = (Writer::new(), fingerprint(description));
     w.bytes(description);
@@ -28,7 +28,8 @@ pub(super) fn of(description: &[u8]) -> impl Iterator<Item = ReplicaId> + use<> 
     })
 }
 
-/// The descriptions that some replica ids refer to, each with its bytes if the ids have them all.
+/// The descriptions that some replica ids refer to, each with its bytes if the ids have them all. The first mark
+/// alone refers to a description that the document has.
 pub(super) fn find(replicas: &[[u8; 16]]) -> SortedMap<Fingerprint, Option<Vec<u8>>> {
     let mut marks: Vec<_> = replicas.iter().filter(|id| id.starts_with(&PREFIX)).collect();
     marks.sort_unstable();

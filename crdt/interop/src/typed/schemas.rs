@@ -33,8 +33,7 @@ pub(super) struct Schemas {
     described: SortedMap<Fingerprint, Schema>,
     /// The versions that marks describe, with the layout of their payloads without a header.
     marked: SortedMap<Fingerprint, Result<Layout, Conflict>>,
-    /// Whether some entries have a header, and whether some have none.
-    has_headers: bool,
+    /// Whether some entries have no header.
     has_headerless: bool,
 }
 
@@ -64,7 +63,6 @@ impl Schemas {
             named_layout,
             described: SortedMap::new(),
             marked: SortedMap::new(),
-            has_headers: false,
             has_headerless: false,
         })
     }
@@ -75,7 +73,6 @@ impl Schemas {
 
     /// Adds the versions that an entry describes. `replicas` are the ids in its payload.
     pub(super) fn learn(&mut self, header: Option<&Header<'_>>, replicas: &[[u8; 16]]) {
-        self.has_headers |= header.is_some();
         self.has_headerless |= header.is_none() && self.named_layout.is_some();
         header.iter().flat_map(|header| &header.descriptions).for_each(|encoded| self.describe(encoded));
         for (id, encoded) in self.marks_in(replicas) {
@@ -161,18 +158,9 @@ impl Schemas {
         }
     }
 
-    /// Whether the reader's entries have a header. A document that has none so far gets none while the type has the
-    /// same fields, so that it stays readable for releases that do not know headers.
+    /// Whether the reader's entries have a header. Only a derived type can change, so no other needs one.
     fn writes_header(&self) -> bool {
         self.own.description.has_derived_types()
-            && match &self.recorded {
-                Some(recorded) => {
-                    *recorded != self.wanted
-                        || self.has_headers
-                        || self.headerless != Some(Layout::Positional)
-                }
-                None => !self.own.description.is_legacy(),
-            }
     }
 
     /// The name that the log has after an entry of the reader.
@@ -205,21 +193,8 @@ impl Schemas {
         self.own.description.has_derived_types() && self.has_headerless && self.marked.is_empty()
     }
 
-    /// Whether the reader's next entry is to describe its version by marks.
-    pub(super) fn is_marking_due(&self) -> bool {
-        self.lacks_marks() || (self.writes_marks() && !self.marked.contains_key(&self.own_fingerprint))
-    }
-
-    fn writes_marks(&self) -> bool {
-        self.own.description.has_derived_types() && !self.writes_header()
-    }
-
-    /// The marks for the reader's next entry: all of them if they are due, and otherwise at most the first.
-    pub(super) fn marks(&self) -> Vec<ReplicaId> {
-        match (self.is_marking_due(), self.writes_marks()) {
-            (true, _) => marks::of(&self.own.encoded).collect(),
-            (false, true) => marks::of(&self.own.encoded).take(1).collect(),
-            (false, false) => Vec::new(),
-        }
+    /// The marks that describe the reader's version of the type.
+    pub(super) fn marks(&self) -> impl Iterator<Item = ReplicaId> + use<> {
+        marks::of(&self.own.encoded)
     }
 }

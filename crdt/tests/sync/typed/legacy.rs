@@ -1,5 +1,6 @@
 //! Typed documents whose payloads have no header. Release 5da4fa16 wrote `typed-struct.bin`. It also wrote
 //! `typed-struct-marked.bin`, by editing that document after a current build had marked it, until it wrote a snapshot.
+//! Release 0.6.0 wrote the files in `released/typed-without-headers`.
 
 use crdt::codec::{Decode, Reader};
 use crdt::counter::{GCounter, PnCounter};
@@ -8,7 +9,6 @@ use crdt::map::OrMap;
 use crdt::one_of::{OneOf, Variants};
 use crdt::oplog::{AwSetOp, PoLog};
 use crdt::register::LwwRegister;
-use crdt::replica::{Change, Replica};
 use crdt::typed::{DocType, TypeError, TypedDoc};
 use crdt::{Crdt, Decode, Delta, Encode, Replicated, VersionVector};
 
@@ -65,8 +65,12 @@ struct WrongRecipe {
 
 /// The released document, which has a snapshot, an edit after it and a concurrent one.
 fn released(author: usize) -> TypedDoc {
+    opened(RELEASED, author)
+}
+
+fn opened(sample: &[u8], author: usize) -> TypedDoc {
     let mut doc = TypedDoc::new(id(author));
-    doc.apply(&Delta::from_bytes(RELEASED).unwrap()).unwrap();
+    doc.apply(&Delta::from_bytes(sample).unwrap()).unwrap();
     doc
 }
 
@@ -153,22 +157,19 @@ fn payload(doc: &TypedDoc, since: &VersionVector) -> Vec<u8> {
 }
 
 #[test]
-fn an_unchanged_type_writes_plain_changes_and_states() {
-    let (mut doc, mut replica, mut sizes) = (released(2), Replica::<Book>::new(id(9)), Vec::new());
-    for _ in 0..2 {
+fn an_unchanged_type_writes_headers_and_describes_itself_once() {
+    let (mut doc, mut sizes) = (released(2), Vec::new());
+    let long = "x".repeat(30_000);
+    // The entry after the long one is a snapshot.
+    for title in ["Lunch", "Dinner", &long, "Dinner"] {
         let before = doc.version().clone();
-        doc.update(0, set_title::<Status>).unwrap();
-        replica.apply(&Change::from_bytes(&payload(&doc, &before)).unwrap());
+        doc.update(0, |book: &mut Book, cx| book.title.set(title.into(), cx)).unwrap();
+        assert_eq!(payload(&doc, &before)[..2], [0, 1]);
         sizes.push(payload(&doc, &before).len());
     }
-    assert_eq!(replica.value().title.get().unwrap(), "Dinner");
-    assert!(sizes[0] > 500 && sizes[1] < 80, "{sizes:?}");
-
-    doc.update(0, |book: &mut Book, cx| book.title.set("x".repeat(30_000), cx)).unwrap();
-    let before = doc.version().clone();
-    doc.update(0, set_title::<Status>).unwrap();
-    let snapshot = Replica::<Book>::load(&payload(&doc, &before), id(9)).unwrap();
-    assert_eq!(doc.view(|book: &Book| book == snapshot.value()), Ok(true));
+    assert!(sizes[0] > 500 && sizes[1] < 150, "{sizes:?}");
+    assert!(whole(&doc).body.len() < long.len());
+    assert_is_whole(&reloaded(&doc, id(3)));
 }
 
 #[test]
@@ -185,21 +186,19 @@ fn the_first_update_records_the_names_even_if_it_changes_nothing() {
 
 #[test]
 fn the_names_survive_a_snapshot_by_the_release() {
-    let mut doc = TypedDoc::new(id(3));
-    doc.apply(&Delta::from_bytes(include_bytes!("../../golden/typed-struct-marked.bin")).unwrap()).unwrap();
+    let doc = opened(include_bytes!("../../golden/typed-struct-marked.bin"), 3);
     assert_is_whole(&doc);
     assert!(refusal::<Book<Recipe, Inserted>>(&doc).contains("`Printed` as variant 2"));
 }
 
 #[derive(Crdt, Clone, Default, PartialEq, Debug)]
-#[crdt(legacy_format)]
 struct Votes {
     up: GCounter,
     down: GCounter,
 }
 
 #[derive(Crdt, Clone, Default, PartialEq, Debug)]
-#[crdt(name = "Votes", legacy_format)]
+#[crdt(name = "Votes")]
 struct Swapped {
     down: GCounter,
     up: GCounter,
@@ -207,11 +206,8 @@ struct Swapped {
 
 #[test]
 fn swapped_fields_are_refused_or_skipped() {
-    let [mut right, mut wrong] = [0, 1].map(|n| TypedDoc::new(id(n)));
-    for _ in 0..2 {
-        right.update(0, |votes: &mut Votes, cx| votes.up.add(1, cx)).unwrap();
-        wrong.update(0, |votes: &mut Swapped, cx| votes.up.add(10, cx)).unwrap();
-    }
+    let mut right = opened(include_bytes!("../../released/typed-without-headers/votes.bin"), 0);
+    let wrong = opened(include_bytes!("../../released/typed-without-headers/swapped.bin"), 1);
     assert_eq!(right.type_name(), Some("Votes(GCounter, GCounter)"));
     assert!(refusal::<Swapped>(&right).contains("`up: GCounter` as field 1"));
 
@@ -219,6 +215,10 @@ fn swapped_fields_are_refused_or_skipped() {
     assert_eq!(right.view(|votes: &Votes| (votes.up.get(), votes.down.get())), Ok((2, 0)));
     assert_eq!(right.view(|votes: &Swapped| (votes.up.get(), votes.down.get())), Ok((20, 0)));
     assert_eq!(right.skipped::<Votes>().unwrap().len(), 2);
+
+    right.update(0, |votes: &mut Votes, cx| votes.down.add(1, cx)).unwrap();
+    let right = reloaded(&right, id(2));
+    assert_eq!(right.view(|votes: &Votes| (votes.up.get(), votes.down.get())), Ok((2, 1)));
 }
 
 #[test]
@@ -280,15 +280,12 @@ fn operations_record_their_names_too() {
     macro_rules! levels {
         ($($name:ident $variants:tt)*) => {$(
             #[derive(Encode, Decode, Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-            #[crdt(name = "Level", legacy_format)]
+            #[crdt(name = "Level")]
             enum $name $variants
         )*};
     }
     levels!(Old { Low, High } New { Low, High, Urgent } Wrong { Low, High, Medium, Urgent });
-    let mut doc = TypedDoc::new(id(0));
-    doc.update_ops(0, |ops| ops.apply(AwSetOp::Insert(Old::High))).unwrap();
-    doc.update_ops(0, |ops| [New::Urgent, New::Low].map(|level| ops.apply(AwSetOp::Insert(level)))).unwrap();
-    let mut doc = reloaded(&doc, id(1));
+    let mut doc = opened(include_bytes!("../../released/typed-without-headers/levels.bin"), 1);
     assert!(refusal::<PoLog<AwSetOp<Wrong>>>(&doc).contains("`Urgent` as variant 3"));
     assert_eq!(doc.view(PoLog::<AwSetOp<Old>>::value), Ok([Old::High].into()));
     doc.update_ops(0, |ops| ops.apply(AwSetOp::<Old>::Clear)).unwrap();
