@@ -1,7 +1,6 @@
 //! [`Keyring`]: one device's keys, and the changes that it makes to the membership.
 
 mod deletions;
-mod earlier;
 mod handover;
 mod listing;
 
@@ -9,7 +8,7 @@ use std::fmt;
 
 use crdt_core::ReplicaId;
 use crdt_core::codec::Reader;
-use crdt_core::internal::sorted::{SortedMap, SortedSet};
+use crdt_core::internal::sorted::SortedMap;
 use zeroize::Zeroizing;
 
 use crate::crypto::{FORMAT, PrivateKeys, Random, Secret, hash};
@@ -64,8 +63,6 @@ pub struct Keyring {
     deletions: SortedMap<CarrierId, Vec<Vec<u8>>>,
     /// The deletions that this device has signed in the place of removed devices, with their keys.
     adopted: Vec<(String, Vec<u8>)>,
-    /// The keys with which devices have said that they read the deletions in the members' carrier.
-    upgraded: SortedSet<String>,
     /// The time of the latest call to `settle`. Invitations that had expired by then take no room.
     settled_ms: u64,
 }
@@ -95,7 +92,6 @@ impl Keyring {
             root: None,
             deletions: SortedMap::new(),
             adopted: Vec::new(),
-            upgraded: SortedSet::new(),
             settled_ms: 0,
         }
     }

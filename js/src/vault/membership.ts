@@ -54,7 +54,7 @@ export class Membership {
   readonly keyring: RawKeyring
   readonly #partition: Partition
   readonly #members: SyncedDoc
-  /** The carrier in which earlier releases keep the signed deletions. */
+  /** The carrier in which release 0.3.0 has stored the signed deletions. It is only read. */
   readonly #deletions: SyncedDoc
   readonly #deletionKeys = new Set<string>()
   readonly #newDeletions = new Listeners<string>()
@@ -185,7 +185,7 @@ export class Membership {
 
   async publishDeletion(key: string, bytes: Uint8Array): Promise<void> {
     this.keyring.addDeletion(key, bytes)
-    this.#writeDeletions([[key, bytes]])
+    writeEntries(this.#members, [[key, bytes]], [], DELETIONS)
     await this.#members.whenStored().catch(() => undefined) // the status has the error
   }
 
@@ -247,16 +247,8 @@ export class Membership {
     // A removal must not arrive without the deletions that it adopts.
     this.#members.transact(() => {
       writeEntries(this.#members, records)
-      if (lacking.length > 0) this.#writeDeletions(lacking)
+      if (lacking.length > 0) writeEntries(this.#members, lacking, [], DELETIONS)
     })
-  }
-
-  #writeDeletions(deletions: [key: string, bytes: Uint8Array][]): void {
-    writeEntries(this.#members, deletions, [], DELETIONS)
-    for (const [key, bytes] of deletions) {
-      const earlierKey = this.keyring.keyForEarlierReleases(key)
-      if (earlierKey !== undefined) writeEntries(this.#deletions, [[earlierKey, bytes]])
-    }
   }
 
   #readDeletions(source: SyncedDoc, map: string): void {

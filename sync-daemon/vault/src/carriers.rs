@@ -19,7 +19,7 @@ pub(crate) struct Carriers {
     client: Client,
     prefix: String,
     members: DocId,
-    /// The carrier in which earlier releases keep the signed deletions.
+    /// The carrier in which release 0.3.0 has stored the signed deletions. It is only read.
     deletions: DocId,
 }
 
@@ -49,10 +49,6 @@ impl Carriers {
 
     pub(crate) fn members(&self) -> &DocId {
         &self.members
-    }
-
-    pub(crate) fn earlier_deletions(&self) -> &DocId {
-        &self.deletions
     }
 
     pub(crate) fn name_of(&self, carrier: CarrierId) -> Result<DocId, Error> {

@@ -37,7 +37,7 @@ impl Membership {
     }
 
     pub(crate) async fn publish_deletion(&mut self, key: String, bytes: Vec<u8>) -> Result<(), Error> {
-        self.write(Entries::new(), [(key.clone(), bytes.clone())].into()).await?;
+        self.carriers.write_membership(Entries::new(), [(key.clone(), bytes.clone())].into()).await?;
         self.keyring.send_modify(|keyring| {
             Arc::make_mut(keyring).add_deletion(&key, &bytes);
         });
@@ -73,22 +73,8 @@ impl Membership {
         self.keyring.send_replace(Arc::new(keyring));
         self.deleted.extend(deleted);
         if !lacking.is_empty() {
-            self.write(lacking, owed).await?;
+            self.carriers.write_membership(lacking, owed).await?;
         }
         Ok((result, faults))
-    }
-
-    async fn write(&self, records: Entries, deletions: Entries) -> Result<(), Error> {
-        let keyring = self.keyring();
-        let mut copies = Entries::new();
-        for (key, bytes) in &deletions {
-            if let Some(key) = keyring.key_for_earlier_releases(key) {
-                copies.insert(key.to_owned(), bytes.clone());
-            }
-        }
-        if !copies.is_empty() {
-            self.carriers.write(self.carriers.earlier_deletions(), copies, Vec::new()).await?;
-        }
-        Ok(self.carriers.write_membership(records, deletions).await?)
     }
 }

@@ -4,7 +4,6 @@
 //! its deletions cease to count, and the device that removes it signs again those that it has seen.
 
 use super::Keyring;
-use super::earlier::upgrade_key;
 use crate::crypto::{Random, hash};
 use crate::deletion::{Deletions, Writers};
 use crate::entry::Kind;
@@ -15,11 +14,7 @@ use crate::record::Body;
 impl Keyring {
     /// Takes a signed deletion with its key. If it is new, this returns the carrier that it is about.
     pub fn add_deletion(&mut self, key: &str, bytes: &[u8]) -> Option<CarrierId> {
-        let Some(carrier) = key.get(..CARRIER_DIGITS) else {
-            self.upgraded.insert(key.to_owned());
-            return None;
-        };
-        let carrier = carrier.parse().ok()?;
+        let carrier = key.get(..CARRIER_DIGITS)?.parse().ok()?;
         let known = self.deletions.entry(carrier).or_default();
         if known.iter().any(|known| known == bytes) {
             return None;
@@ -120,4 +115,12 @@ impl Keyring {
         let opened = self.open(carrier, bytes).ok().filter(|opened| opened.kind == Kind::Deletion)?;
         Some((opened.signer, Writers::decode(&opened.payload).ok()?))
     }
+}
+
+/// The key of the empty entry with which a device says that it reads the deletions in the members' carrier. Without that
+/// entry, devices of releases 0.4.0 to 0.6.0 copy each deletion into a carrier of its own, which counts against a quota.
+///
+/// It is shorter than the key of any deletion.
+fn upgrade_key(device: Id) -> String {
+    hex(&device.0[..8])
 }

@@ -208,9 +208,4 @@ impl RawKeyring {
     pub fn owed_deletions(&self) -> JsValue {
         list(self.inner.owed_deletions().map(|(key, deletion)| list([text(&key), bytes(deletion)])))
     }
-
-    #[wasm_bindgen(js_name = keyForEarlierReleases)]
-    pub fn key_for_earlier_releases(&self, key: &str) -> Option<String> {
-        self.inner.key_for_earlier_releases(key).map(str::to_owned)
-    }
 }
