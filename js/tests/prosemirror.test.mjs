@@ -125,7 +125,7 @@ test('an edit changes only what it must, at the place where it happened', () => 
   assert.deepEqual(patchesOf(editor, () => editor.dispatch(editor.state.tr.delete(2, 3))), ['delete 2 1'])
   assert.deepEqual(patchesOf(editor, () => editor.select(3).run(splitBlock)), ['insert 3 \n', 'mark 3-4 $block'])
   assert.deepEqual(patchesOf(editor, () => editor.run(joinBackward)), ['delete 3 1', 'mark 3-5 $was'])
-  assert.deepEqual(patchesOf(editor, () => editor.run(wrapInList(nodes.bullet_list))), ['mark 0-1 $:parents', 'mark 0-1 $block'])
+  assert.deepEqual(patchesOf(editor, () => editor.run(wrapInList(nodes.bullet_list))), ['mark 0-1 $:parents'])
   assert.deepEqual(patchesOf(editor, () => editor.select(3, 5).run(toggleMark(marks.em))), ['mark 1-3 em'])
   const replaceAll = () => editor.dispatch(editor.state.tr.replaceWith(10, editor.state.doc.content.size, nodes.paragraph.create(null, schema.text('once two three 😁'))))
   assert.deepEqual(patchesOf(editor, replaceAll), ['delete 20 2', 'insert 8 c', 'insert 21 😁'])
@@ -202,12 +202,11 @@ test('edits keep what the schema does not know, and links that run scripts are n
   assert.equal(editor.shown, 'paragraph("ab\ufffccd"), heading("ef")')
   editor.select(2).type('x').select(1, 5).run(toggleMark(marks.em)).select(9).run(setBlockType(nodes.heading, { level: 2 })).select(2).run(wrapIn(nodes.blockquote))
   const parents = [{ id: 'a', joins: true, type: 'callout' }, { id: 'b', type: 'blockquote' }]
-  const copies = [{ id: 'd', type: 'callout' }, { id: 'd', start: true, type: 'blockquote' }]
   assert.deepEqual(spansOf(text.spans(0, 5).concat(text.spans(7, 8))), [
-    ['\n', { '$:parents': parents, $block: { id: 'c', type: 'poem', attrs: { metre: 5 }, depth: 2, parents: copies } }],
+    ['\n', { '$:parents': parents, $block: { id: 'c', type: 'poem', attrs: { metre: 5 }, depth: 1, parents: [{ id: 'a', joins: true, type: 'callout' }] } }],
     ['axb', { em: true, highlight: 'yellow' }],
     ['\ufffc', { $node: { type: 'mention' }, em: true }],
-    ['\n', { '$:attrs.level': 2, $block: { id: 'e', type: 'heading', attrs: { id: 'top', level: 2 } } }],
+    ['\n', { '$:attrs.level': 2, $block: { id: 'd', type: 'heading', attrs: { id: 'top', level: 1 } } }],
   ])
 })
 

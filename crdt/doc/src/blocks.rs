@@ -12,7 +12,7 @@
 //! | `slots`, `lines` | follow moves and joins, which gives the blocks without children in order |
 //! | `containers`, `gather` | find the ancestors of those, and bring the lines of each together |
 //! | `tree`, `table`, `layout` | nest them, and make each table a rectangle |
-//! | `first_form` | translates what the first release writes and reads |
+//! | `first_form` | translates what the first release has written |
 //! | `sections`, `outline` | keep the result up to date for an editor, one part at a time |
 //! | `inline`, `inline_node` | the content of a block, and the nodes in it |
 //! | `edit`, `json` | convert an editor's edit, and a whole document |

@@ -1,6 +1,6 @@
 //! Rich text with blocks, through the JSON of ProseMirror. The tests of the npm package drive it with real editors.
 
-use crdt::doc::{BlocksError, Expand, UndoManager, UndoOptions};
+use crdt::doc::{BlocksError, Expand, Scalar, UndoManager, UndoOptions};
 use crdt::internal::Outline;
 use crdt::{Delta, Doc, ReplicaId, Replicated};
 use proptest::prelude::*;
@@ -374,6 +374,48 @@ fn write_over_a_merge_and_undo(documents: &[Json]) {
     }
     undo.redo(&mut a, 5_000);
     assert_eq!(outline(&a.blocks("body").unwrap()), outline(&documents[4]));
+}
+
+/// The JSON that the character at a position has under a key.
+fn stored(doc: &Doc, pos: usize, key: &str) -> Json {
+    let span = doc.spans("body").unwrap().find(|span| span.range().contains(&pos)).unwrap();
+    let Some(Scalar::Str(json)) = span.attributes().get(key).cloned() else { panic!("no {key} at {pos}") };
+    serde_json::from_str(&json).unwrap()
+}
+
+#[test]
+fn a_description_is_written_again_only_if_its_block_starts_other_containers() {
+    let mut doc = replica(1);
+    let item = |blocks: Vec<Json>| node("list", [node("item", blocks)]);
+    set(&mut doc, &node("doc", [item(vec![p("a"), p("b")])]));
+    let described = [0, 2].map(|marker| stored(&doc, marker, "$block"));
+    assert_eq!(described[1]["parents"][1]["start"], Json::Null);
+
+    let centered = || with_attrs(p("b"), json!({"align": "center"}));
+    set(&mut doc, &node("doc", [with_attrs(item(vec![p("a"), centered()]), json!({"tight": true}))]));
+    assert_eq!([0, 2].map(|marker| stored(&doc, marker, "$block")), described);
+
+    set(&mut doc, &node("doc", [with_attrs(item(vec![centered()]), json!({"tight": true}))]));
+    let now = stored(&doc, 0, "$block");
+    assert_eq!((&now["id"], &now["parents"][1]["start"]), (&described[1]["id"], &json!(true)));
+}
+
+/// The search for attachments reads the attributes of an inline node from `$node` alone.
+#[test]
+fn an_inline_node_is_copied_for_a_changed_attribute_and_not_for_typing() {
+    let page = |hash: &str, text: &str| {
+        let note = with_attrs(node("note", [json!({"type": "text", "text": text})]), json!({"hash": hash}));
+        node("doc", [node("paragraph", [json!({"type": "text", "text": "a"}), note])])
+    };
+    let mut doc = replica(1);
+    set(&mut doc, &page("first", "one"));
+    let first = stored(&doc, 2, "$node");
+    set(&mut doc, &page("first", "one two"));
+    assert_eq!(stored(&doc, 2, "$node"), first);
+
+    set(&mut doc, &page("second", "one two"));
+    assert_eq!(stored(&doc, 2, "$node")["attrs"]["hash"], "second");
+    set(&mut doc, &page("second", "two three"));
 }
 
 fn one_row<const N: usize>(cells: [Vec<Json>; N]) -> Json {

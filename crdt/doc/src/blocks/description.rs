@@ -14,7 +14,7 @@ const DEPTH: &str = "depth";
 #[derive(Clone, Debug)]
 pub(super) struct Parent {
     pub(super) node: Arc<Node>,
-    /// Whether the block was the first in it when this was written. Readers that know no ids rely on that.
+    /// Whether the block was the first in it when this was written. Without ids, that tells containers apart.
     pub(super) is_start: bool,
 }
 

@@ -1,8 +1,7 @@
 //! Translates between the current stored form and the first one, which has no ids, ends or changed fields.
 //!
-//! Packages that know only that form may still edit a text, so any line can be in it. The reader calls this module to
-//! give such lines what they lack. The writer calls it to store that, and to keep the descriptions true for those
-//! packages.
+//! A device that was offline can bring edits in that form at any time, so any line can be in it. The reader calls this
+//! module to give such lines what they lack, and the writer calls it to store that.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use crdt_core::internal::sorted::SortedSet;
 use super::anchors::{add_end, before, ends_at, exactly, put};
 use super::deleted::description_in;
 use super::description::{Description, Parent};
-use super::format::{BLOCK, ID, JOINS, PARENTS, TYPE, WAS, field_key};
+use super::format::{BLOCK, ID, JOINS, PARENTS, WAS, field_key};
 use super::lines::Line;
 use super::node::Node;
 use super::order::{Order, order_in};
@@ -29,11 +28,7 @@ use crate::text::Side;
 /// takes linear time.
 const MAX_LINES_BETWEEN: usize = 1_000;
 
-/// The descriptions in a larger container do not follow its attributes, so that changing one stays a small edit.
-pub(super) const MAX_FOLLOWING_ROWS: usize = 16;
-
-/// The id of each ancestor in a description whose ancestors a changed field overrides. Readers heed changed fields
-/// only if all ancestors have some id.
+/// The id that releases up to 0.6.0 give each ancestor in a description whose ancestors a changed field overrides.
 const NO_ID: &str = ".";
 
 // ---- reading ----
@@ -241,43 +236,4 @@ pub(super) fn without_starts(mut parents: Vec<Parent>) -> Vec<Parent> {
         parent.is_start = false;
     }
     parents
-}
-
-/// Whether a description has to be written again for the packages that read nothing else. They do not see ids, and
-/// they miss a change for which a long attribute would have to be sent again. They show a moved block in its old
-/// place, where the ancestors that it has in the new one would be wrong.
-pub(super) fn needs_rewriting(stored: &str, leaf: &Node, parents: &[Parent], is_moved: bool) -> bool {
-    let copies_long = |node: &Node| node.long_attrs().iter().any(|name| !node.is_held(name));
-    if copies_long(leaf) || parents.iter().any(|parent| copies_long(&parent.node)) {
-        return false;
-    }
-    let stored = Description::parse(stored);
-    let is_same = |(old, new): (&Parent, &Parent)| {
-        old.is_start == new.is_start && old.node.has_same_markup(&new.node.described())
-    };
-    let is_plain = stored.leaf.kind().is_empty() && is_paragraph(leaf);
-    let has_same_leaf = is_plain || stored.leaf.has_same_markup(leaf);
-    let has_same_parents =
-        stored.parents.len() == parents.len() && stored.parents.iter().zip(parents).all(is_same);
-    !has_same_leaf || !has_same_parents && !is_moved
-}
-
-/// Whether a block is what the first release shows for one without a type.
-fn is_paragraph(leaf: &Node) -> bool {
-    leaf.has_same_markup(&Node::default().with(TYPE, "paragraph"))
-}
-
-/// The description to write again. Only the first release reads the fields in it that marks override, so those are cut
-/// down to what that release needs.
-pub(super) fn rewritten(leaf: &Node, mut parents: Vec<Parent>, is_changed: &dyn Fn(&str) -> bool) -> String {
-    let mut leaf = leaf.clone();
-    if is_changed(TYPE) && is_paragraph(&leaf) {
-        leaf.take(TYPE);
-    }
-    if is_changed(PARENTS) {
-        for parent in &mut parents {
-            parent.node = Arc::new(Node::from_map(parent.node.described().markup()).with(ID, NO_ID));
-        }
-    }
-    Description::format(&leaf, &parents)
 }

@@ -1,7 +1,6 @@
 //! [`InlineNode`]: a node inside a line, such as an image or a footnote, with the changes that users have made to it.
 //!
-//! Its character has the whole node in `$node`, which is all that released packages read and write. Changes that must
-//! merge are further marks on that character:
+//! Its character has the whole node in `$node`. Changes that must merge are further marks on that character:
 //!
 //! | key | value |
 //! |---|---|
@@ -9,9 +8,9 @@
 //! | `$node.attrs.NAME` | the JSON of a changed attribute, or an empty string if it was removed |
 //! | `$node.content.AUTHOR` | the [`Tokens`] that one replica has inserted, formatted or deleted |
 //!
-//! A writer also copies the result to `$node`, with a snapshot in the attribute `$copy`, because released packages keep
-//! unknown attributes. Where `$node` differs from that snapshot, such a package has edited it, and the reader takes the
-//! difference as one more change.
+//! A writer that changes an attribute also copies the result to `$node`, where the search for attachments looks, with a
+//! snapshot in the attribute `$copy`. Where `$node` differs from that snapshot or from the base, a package of release
+//! 0.2.0 or 0.3.0 has edited it, and the reader takes the difference as one more change.
 
 mod tokens;
 
@@ -35,7 +34,7 @@ const COPY: &str = "$copy";
 pub(super) enum Role {
     /// It is the user's edit.
     Change,
-    /// It repeats other marks, and gives way to a concurrent edit of a released package.
+    /// It repeats other marks, and gives way to a concurrent edit of the whole node.
     Copy,
     /// It records the state before the edit, and stays after an undo.
     Record,
@@ -72,7 +71,7 @@ impl Snapshot {
         Tokens::from_json(&self.0[CONTENT])
     }
 
-    /// Stands for a released package that edits this snapshot, so that all replicas give its characters the same orders.
+    /// Stands for an earlier package that edits this snapshot, so that all replicas give its characters the same orders.
     fn tag(&self) -> i64 {
         (hash(self.0.to_string().as_bytes()) >> 40) as i64
     }
@@ -210,8 +209,8 @@ impl<'a> InlineNode<'a> {
             writes.push((key, Some(own.to_json().to_string()), Role::Change));
             self.tokens.merge(&edits);
         }
-        // Released packages miss a changed attribute if a long one would have to be sent again for it.
-        if !edits.is_empty() || node.long_attrs().is_empty() {
+        // The attributes may name another attachment now. That is not worth sending a long one again.
+        if node != self.node && node.long_attrs().is_empty() {
             copy = copy.or(Some(Role::Copy));
         }
         if let Some(role) = copy {
@@ -260,7 +259,7 @@ impl<'a> InlineNode<'a> {
                 continue;
             }
             if !self.seen.has_attr_of(&self.stored, name) {
-                // A released package has changed the attribute, which overrides its mark until the next copy.
+                // An earlier package has changed the attribute, which overrides its mark until the next copy.
                 copy = copy.or(Some(Role::Copy));
             }
             // An undo must leave the old value in the mark, because another user may have copied the new one by then.

@@ -1,6 +1,6 @@
 //! [`Tokens`]: the content of an inline node, as characters and nodes that are sorted by their [`Order`].
 //!
-//! This content cannot be characters of the text itself, because released packages would show those beside the node.
+//! This content cannot be characters of the text itself, because readers show those beside the node.
 //! An order needs no neighbour, so the tokens of one user stay in place when an undo removes those of another.
 
 use std::sync::Arc;

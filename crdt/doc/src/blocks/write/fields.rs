@@ -1,7 +1,7 @@
 //! Writes the fields that have changed, each as one mark, and the descriptions on the markers that stay.
 //!
-//! A description is a copy that suffices to show its block. Changed fields override it, so it is rewritten only for
-//! readers that do not know those, and with the lowest priority.
+//! A description is a copy that suffices to show its block, and changed fields override it. No field tells which
+//! containers a block starts, so the description is written again when that changes, with the lowest priority.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use super::scope::Scope;
 use super::wanted::{Plan, Wanted};
 use crate::api::edit::{Priority, TextMut};
 use crate::blocks::anchors::{exactly, put};
-use crate::blocks::description::parents_to_json;
-use crate::blocks::first_form::{MAX_FOLLOWING_ROWS, needs_rewriting, rewritten, without_starts};
-use crate::blocks::format::{AT, BLOCK, ID, JOINS, PARENTS, field_key, split_time};
-use crate::blocks::node::attr_field;
+use crate::blocks::description::{Description, Parent, parents_to_json};
+use crate::blocks::first_form::without_starts;
+use crate::blocks::format::{BLOCK, ID, JOINS, PARENTS, field_key, split_time};
+use crate::blocks::node::{Node, attr_field};
 use crate::blocks::pieces::{Kind, Piece};
 use crate::blocks::tree::{ROOT, Tree};
 use crate::text::Cursor;
@@ -39,7 +39,7 @@ pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Want
     let mut writer = FieldWriter { text, scope, holders: Holders::new(scope, wanted) };
     let tree = &mut wanted.tree;
     let mut has_changed = vec![false; tree.numbers().end];
-    // Whether the descriptions in a node may be out of date.
+    // Whether the blocks in a node may start other containers than before.
     let mut is_touched = has_changed.clone();
     let mut last_child = vec![None; tree.numbers().end];
     for node in tree.numbers() {
@@ -61,8 +61,7 @@ pub(super) fn write(text: &mut TextMut<'_>, scope: &Scope<'_>, wanted: &mut Want
             writer.remove_fields(tree[node].node.id());
         } else if has_changed[node] {
             let own = writer.kept_pieces(tree, node);
-            let is_structural = changes.iter().any(|change| !change.field.contains('.'));
-            is_touched[node] |= is_structural || own.len() <= MAX_FOLLOWING_ROWS;
+            is_touched[node] |= changes.iter().any(|change| !change.field.contains('.'));
             for change in &changes {
                 let id = tree[node].node.id();
                 let hosts = [&own, writer.holders.of(id, &change.field)].concat();
@@ -136,27 +135,27 @@ impl FieldWriter<'_, '_> {
     /// Writes on the marker of a leaf, if it keeps one. A new marker gets a complete description instead.
     fn write_leaf(&mut self, tree: &Tree<Plan>, leaf: usize, changes: &[Change], is_touched: bool) {
         let (node, plan) = (&tree[leaf].node, &tree[leaf].data);
-        let Some(first) = self.marked_piece(plan) else { return };
+        let line = plan.row.and_then(|row| self.scope.line_of(row));
+        let Some((line, first)) = line.zip(self.marked_piece(plan)) else { return };
         let Piece { range, head, .. } = &self.scope.pieces()[first];
         let marker = range.start..range.start + 1;
         // The edit may have made the leaf the first in one of its containers, or a later one.
         let opened = plan.origin.map_or(0, |origin| self.scope.tree().opened_by(origin).count());
         if is_touched || !changes.is_empty() || plan.is_given && opened != tree.opened_by(leaf).count() {
             let parents = wanted_parents(tree, leaf);
-            let is_moved = head.get(AT).is_some();
             // A line of a plain text stays one until it needs a description.
-            if head
-                .get(BLOCK)
-                .map_or(!changes.is_empty(), |stored| needs_rewriting(stored, node, &parents, is_moved))
-            {
-                // The upgrade of a line has removed its changed fields.
-                let has_fields =
-                    plan.row.and_then(|row| self.scope.line_of(row)).is_some_and(|line| !line.is_outdated);
-                let is_changed = |field: &str| {
-                    has_fields && head.has_changed(field)
-                        || changes.iter().any(|change| change.field == field)
-                };
-                let description = rewritten(node, parents, &is_changed);
+            let is_due = if head.get(BLOCK).is_none() {
+                !changes.is_empty()
+            } else {
+                // Changed parents hide those of the description. The upgrade of a line has removed its changed fields.
+                let is_overridden = !line.is_outdated && head.has_changed(PARENTS)
+                    || changes.iter().any(|change| change.field == PARENTS);
+                !is_overridden
+                    && !started(&line.parents).eq(started(&parents))
+                    && !repeats_long_attr(node, &parents)
+            };
+            if is_due {
+                let description = Description::format(node, &parents);
                 put(self.text, BLOCK, Some(&description), exactly(self.text, &marker), Priority::Lowest);
             }
         }
@@ -237,6 +236,17 @@ impl FieldWriter<'_, '_> {
             Arc::make_mut(&mut tree[container].node).hold(&name);
         }
     }
+}
+
+/// The ids of the containers in which a block is the first. After a merge, readers keep it there.
+fn started(parents: &[Parent]) -> impl Iterator<Item = &str> {
+    parents.iter().filter(|parent| parent.is_start).map(|parent| parent.node.id())
+}
+
+/// Whether a description would send a long attribute again, which costs more than its starts are worth.
+fn repeats_long_attr(leaf: &Node, parents: &[Parent]) -> bool {
+    let copies_long = |node: &Node| node.long_attrs().iter().any(|name| !node.is_held(name));
+    copies_long(leaf) || parents.iter().any(|parent| copies_long(&parent.node))
 }
 
 /// The latest time in the marks that these pieces have for a field of a container.
