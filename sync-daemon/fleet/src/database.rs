@@ -4,7 +4,6 @@
 //! is paused never holds a lock.
 
 mod commit;
-mod copies;
 mod damage;
 mod documents;
 mod encoding;

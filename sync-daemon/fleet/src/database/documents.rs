@@ -8,6 +8,7 @@ use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use sync_daemon_store::feed::Activity;
 use sync_daemon_store::storage::shared::{Page, Update, Want, apply_all};
+use sync_daemon_store::storage::snapshot::{check_joined, joined_delta};
 use sync_daemon_store::storage::{Selection, Stored};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
@@ -19,6 +20,8 @@ use super::{Database, Epoch, QueryError, decode_deltas, decode_version, encode_d
 const HEADS_PER_PAGE: i64 = 4096;
 /// How many names a listing looks at for a text, however few of them contain it.
 const MAX_LOOKED_AT: usize = 20_000;
+/// A smaller row loads quickly in any form.
+const BLOCKS_AFTER_BYTES: usize = 32 << 10;
 
 /// The columns that [`head`] reads.
 pub(super) const HEAD: &str = "h.name, h.kind, h.seq, h.version";
@@ -88,9 +91,10 @@ impl Rows {
         (self.head.seq, &self.head.version)
     }
 
-    /// The first row, if they are those of a `Doc`.
-    pub(super) fn first_of_doc(&self) -> Option<&[u8]> {
-        self.rows.first().filter(|_| self.head.kind == Kind::DOC).map(Vec::as_slice)
+    /// Whether the first row is a compact delta.
+    pub(crate) fn is_in_blocks(&self) -> bool {
+        let deltas = self.rows.first().and_then(|row| decode_deltas(row)).unwrap_or_default();
+        deltas.last().is_some_and(|delta| AnyDoc::is_compact(self.head.kind, delta))
     }
 
     /// Says how many rows are missing, if any. The versions of missing rows are unknown, so building may not show it.
@@ -140,16 +144,9 @@ impl Rows {
         let Built { mut content, damage, .. } = self.build().ok_or("unknown kind of document")?;
         damage.map_or(Ok(()), Err)?;
         trim(&mut content);
-        let encoded = encode_deltas(&[Arc::new(content.delta_since(&VersionVector::new()))]);
-        let mut copy = AnyDoc::create(self.head.kind, ReplicaId::MIN).ok_or("unknown kind of document")?;
-        for delta in decode_deltas(&encoded).unwrap_or_default() {
-            copy.verify(&delta)
-                .and_then(|()| copy.apply_stored(&delta))
-                .map_err(|error| error.to_string())?;
-        }
-        if copy.version() != content.version() {
-            return Err("the snapshot does not load back to the same version".to_owned());
-        }
+        let encoded = encode_deltas(&[Arc::new(joined_delta(&content))]);
+        let decoded = decode_deltas(&encoded).and_then(|mut deltas| deltas.pop());
+        check_joined(decoded.ok_or("the snapshot cannot be decoded")?, &content)?;
         Ok(Snapshot {
             epoch: self.epoch,
             doc: self.doc,
@@ -281,12 +278,31 @@ impl Database {
         Ok(self.rows_of(std::slice::from_ref(doc)).await?.pop())
     }
 
+    /// Like [`rows`](Self::rows), but a row that has an intact compact copy is replaced by that. Also returns whether
+    /// the first is large and not compact, so that the document would load faster after a compaction.
+    ///
+    /// Releases 0.5.0 and 0.6.0 store such a copy in a column of a large first row. No release changes the deltas of a
+    /// row, so a copy is never outdated, and the next compaction removes it with its row.
+    pub(crate) async fn rows_to_load(&self, doc: &DocId) -> Result<Option<(Rows, bool)>, QueryError> {
+        let mut found = self.select_rows(std::slice::from_ref(doc), "coalesce(compact, deltas)").await?;
+        let Some(rows) = found.pop() else { return Ok(None) };
+        let Some(first) = rows.rows.first().filter(|_| rows.head.kind == Kind::DOC) else {
+            return Ok(Some((rows, false)));
+        };
+        let Some(delta) = decode_deltas(first).and_then(|mut deltas| deltas.pop()) else {
+            // Perhaps only the copy is damaged.
+            return Ok(self.rows(doc).await?.map(|rows| (rows, false)));
+        };
+        let lacks_blocks = first.len() >= BLOCKS_AFTER_BYTES && !AnyDoc::is_in_blocks(&delta);
+        Ok(Some((rows, lacks_blocks)))
+    }
+
     /// The rows of those of these documents that exist.
     pub(crate) async fn rows_of(&self, docs: &[DocId]) -> Result<Vec<Rows>, QueryError> {
         self.select_rows(docs, "deltas").await
     }
 
-    pub(super) async fn select_rows(&self, docs: &[DocId], deltas: &str) -> Result<Vec<Rows>, QueryError> {
+    async fn select_rows(&self, docs: &[DocId], deltas: &str) -> Result<Vec<Rows>, QueryError> {
         let columns = all_rows(deltas);
         let statement = format!(
             "SELECT w.name, h.kind, h.seq, h.version, {columns}, sync_is_damaged(w.name)

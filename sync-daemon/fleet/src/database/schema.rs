@@ -85,7 +85,7 @@ async fn migrate_from(pool: &Pool, found: usize) -> Result<(), QueryError> {
     add_column_of_copies(pool).await
 }
 
-/// The column of [copies](super::copies) is not a new format, because earlier releases would refuse that.
+/// Members of release 0.6.0 select this column, and put the compact copy of a large row into it. It has no format number.
 async fn add_column_of_copies(pool: &Pool) -> Result<(), QueryError> {
     // Even an `ALTER TABLE` that does nothing needs the owner and an exclusive lock.
     let exists =

@@ -24,10 +24,18 @@ const REST: u32 = 3;
 /// A smaller document is not compacted for its deleted content alone.
 const MIN_GARBAGE: usize = 256 << 10;
 
+/// What makes a compaction worthwhile even if the document has few rows.
+#[derive(Clone, Copy, Default, Debug)]
+struct Reasons {
+    /// A lane has found much deleted content in it.
+    has_garbage: bool,
+    /// It has loaded slowly, because its first row is not compact.
+    lacks_blocks: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Compactor {
-    /// The documents, and whether a lane has found much deleted content in each.
-    waiting: Mutex<SortedMap<DocId, bool>>,
+    waiting: Mutex<SortedMap<DocId, Reasons>>,
     added: Notify,
     policy: Policy,
     tally: Tally,
@@ -39,18 +47,25 @@ impl Compactor {
     }
 
     pub(super) fn add(&self, docs: Vec<DocId>) {
-        docs.into_iter().for_each(|doc| self.request(doc, false));
+        docs.into_iter().for_each(|doc| self.request(doc, Reasons::default()));
     }
 
-    fn request(&self, doc: DocId, has_garbage: bool) {
+    /// Asks for a compaction that gives a large document the form from which it loads lazily.
+    pub(super) fn add_without_blocks(&self, doc: DocId) {
+        self.request(doc, Reasons { lacks_blocks: true, ..Reasons::default() });
+    }
+
+    fn request(&self, doc: DocId, reasons: Reasons) {
         let mut waiting = self.waiting();
         if waiting.len() < MAX_WAITING {
-            *waiting.entry(doc).or_default() |= has_garbage;
+            let known = waiting.entry(doc).or_default();
+            known.has_garbage |= reasons.has_garbage;
+            known.lacks_blocks |= reasons.lacks_blocks;
             self.added.notify_one();
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, SortedMap<DocId, bool>> {
+    fn waiting(&self) -> MutexGuard<'_, SortedMap<DocId, Reasons>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -63,28 +78,28 @@ pub(super) async fn run(parts: Arc<Parts>) {
         fastrand::shuffle(&mut docs);
         for doc in docs {
             // This comes first, so that the commits which arrive during the compaction can ask for another.
-            let has_garbage = parts.compactor.waiting().remove(&doc).unwrap_or_default();
+            let reasons = parts.compactor.waiting().remove(&doc).unwrap_or_default();
             let started = Instant::now();
-            let outcome = compact(&parts, &doc, has_garbage).await;
+            let outcome = compact(&parts, &doc, reasons).await;
             if let Rewrite::Failed(error) = outcome.unwrap_or_else(|error| Rewrite::Failed(error.to_string()))
             {
                 warn_throttled!(%doc, error, "cannot compact a document; its deltas stay separate");
-            }
-            if let Err(error) = parts.database.add_copy(&doc).await {
-                warn_throttled!(%doc, %error, "cannot store the compact copy of a document; it loads more slowly");
             }
             tokio::time::sleep(started.elapsed().min(std::time::Duration::from_secs(5)) * REST).await;
         }
     }
 }
 
-async fn compact(parts: &Parts, doc: &DocId, has_garbage: bool) -> Result<Rewrite, QueryError> {
+async fn compact(parts: &Parts, doc: &DocId, reasons: Reasons) -> Result<Rewrite, QueryError> {
     // Every member that has the document in memory finds the same garbage, and the first one leaves little to read.
     // With a retention period, even a little garbage has a deadline.
     let has_period = parts.compactor.policy.period(doc.as_str(), Kind::DOC).is_some();
     let min_garbage = if has_period { 1 } else { MIN_GARBAGE };
-    let is_worthwhile =
-        |rows: &Rows| rows.is_worth_compacting() || has_garbage && rows.bytes() >= min_garbage;
+    let is_worthwhile = |rows: &Rows| {
+        rows.is_worth_compacting()
+            || reasons.has_garbage && rows.bytes() >= min_garbage
+            || reasons.lacks_blocks && !rows.is_in_blocks()
+    };
     let Some(rows) = parts.database.rows(doc).await?.filter(is_worthwhile) else {
         return Ok(Rewrite::Skipped);
     };
@@ -92,7 +107,7 @@ async fn compact(parts: &Parts, doc: &DocId, has_garbage: bool) -> Result<Rewrit
     let outcome = rewrite(parts, rows, move |content| (policy.collect_garbage(&id, content), false)).await?;
     if matches!(outcome, Rewrite::Skipped) {
         // The daemon that was faster may have read the rows before the last commits.
-        parts.compactor.request(doc.clone(), has_garbage);
+        parts.compactor.request(doc.clone(), reasons);
     }
     Ok(outcome)
 }
@@ -132,7 +147,7 @@ impl Trimming for Member {
     }
 
     fn request_compaction(&self, doc: DocId) {
-        self.parts().compactor.request(doc, true);
+        self.parts().compactor.request(doc, Reasons { has_garbage: true, ..Reasons::default() });
     }
 
     fn trim<'a>(&'a self, doc: &'a DocId, before: &'a VersionVector) -> Pending<'a, Rewrite> {

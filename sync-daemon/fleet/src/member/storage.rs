@@ -36,19 +36,19 @@ const CHECK_INTERVAL_WITHOUT_BUS: Duration = Duration::from_millis(250);
 const WRITE_WITHIN: Duration = Duration::from_secs(10);
 
 impl Member {
-    /// Builds a document, on another thread unless it is tiny, and asks for the compact copy that it lacks.
-    async fn build(&self, rows: Rows, lacks_copy: bool) -> Option<Built> {
+    /// Builds a document, on another thread unless it is tiny, and asks for a compaction if it lacks blocks.
+    async fn build(&self, rows: Rows, lacks_blocks: bool) -> Option<Built> {
         let doc = rows.doc().clone();
         let built = if rows.bytes() < OFFLOAD_BYTES / 64 {
             rows.build()?
         } else {
             platform::offload(move || rows.build()).await??
         };
-        if lacks_copy
+        if lacks_blocks
             && built.damage.is_none()
             && built.content.as_doc().is_some_and(crdt::Doc::gains_from_compact)
         {
-            self.parts().compactor.add(vec![doc]);
+            self.parts().compactor.add_without_blocks(doc);
         }
         Some(built)
     }
@@ -69,11 +69,11 @@ impl Storage for Member {
 
     fn load<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Option<AnyDoc>> {
         Box::pin(async move {
-            let Some((rows, lacks_copy)) = self.parts().database.rows_to_load(doc).await? else {
+            let Some((rows, lacks_blocks)) = self.parts().database.rows_to_load(doc).await? else {
                 return Ok(None);
             };
             let gap = rows.gap();
-            let built = self.build(rows, lacks_copy).await;
+            let built = self.build(rows, lacks_blocks).await;
             if gap.is_some() || built.as_ref().is_some_and(|built| built.damage.is_some()) {
                 self.parts().database.findings().add(doc);
             }
@@ -264,11 +264,11 @@ impl SharedStore for Member {
     /// A damaged document is served as far as it can be read, and peers that have the rest send it again.
     fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Loaded> {
         Box::pin(async move {
-            let Some((rows, lacks_copy)) = self.parts().database.rows_to_load(doc).await? else {
+            let Some((rows, lacks_blocks)) = self.parts().database.rows_to_load(doc).await? else {
                 return Ok(Loaded::default());
             };
             let (seq, stored, gap) = (rows.head().0, rows.head().1.clone(), rows.gap());
-            let (read, damage) = match self.build(rows, lacks_copy).await {
+            let (read, damage) = match self.build(rows, lacks_blocks).await {
                 Some(Built { content, weight, damage }) => {
                     let lacks = stored.since(content.version()).map(|span| span.to - span.after).sum::<u64>();
                     let damage =

@@ -1,4 +1,4 @@
-//! Compaction: a separate thread merges the deltas of a document into one snapshot. That of a large [`Doc`] is in
+//! Compaction: a separate thread merges the deltas of a document into one snapshot. That of a large `Doc` is in
 //! blocks, so it loads lazily.
 //!
 //! The snapshot is loaded back and its version compared before anything is replaced. The checkpointer then
@@ -11,9 +11,8 @@ pub(super) mod install;
 
 use std::sync::{Arc, mpsc as threads};
 
-use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document};
-use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
+use crdt::Delta;
+use crdt::sync::DocId;
 use redb::{Database, ReadableDatabase};
 use tokio::sync::{mpsc, oneshot};
 
@@ -22,6 +21,7 @@ use super::retention::{Retention, Trim, marks};
 use super::tables::shared::SharedDatabase;
 use super::tables::{self, Loaded, Row};
 use super::{Error, StoreState, Task, reading};
+use crate::storage::snapshot::{check_joined, joined_delta};
 
 /// The progress of compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -151,23 +151,8 @@ fn encode_snapshot(
         trim.erased = parts.doc.trim(&trim.before);
         trim.has_dead_marks = parts.doc.as_doc().is_some_and(|doc| doc.has_dead_marks(&trim.before));
     }
-    let nothing = VersionVector::new();
-    let blocks = parts.doc.in_blocks();
-    let is_in_blocks = blocks.is_some();
-    let bytes = blocks.unwrap_or_else(|| parts.doc.delta_since(&nothing)).to_bytes();
-    let mut copy = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or("unknown kind of document")?;
-    let mut whole = Delta::from_bytes(&bytes)?;
-    if is_in_blocks {
-        // What a new peer would get decodes every block, and is refused if one is malformed.
-        let mut lazy = AnyDoc::Doc(Doc::new(ReplicaId::MIN));
-        lazy.apply_stored(&whole)?;
-        whole = lazy.delta_since(&nothing);
-    }
-    copy.verify(&whole)?;
-    copy.apply_stored(&whole)?;
-    if copy.version() != parts.doc.version() {
-        return Err("the snapshot does not load back to the same version".into());
-    }
+    let bytes = joined_delta(&parts.doc).to_bytes();
+    check_joined(Delta::from_bytes(&bytes)?, &parts.doc)?;
     let Loaded { last, deltas, bytes: before, .. } = parts;
     Ok(Snapshot { doc, number: row.number, last, deltas, before, bytes, trim, waiting: Vec::new() })
 }

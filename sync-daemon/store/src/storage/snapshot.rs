@@ -18,6 +18,32 @@ pub struct Snapshot {
     pub arrivals: Vec<Arrival>,
 }
 
+/// The delta with which a compaction replaces all others of a document. That of a large `Doc` is compact, so it loads
+/// lazily.
+pub fn joined_delta(content: &AnyDoc) -> Delta {
+    content.in_blocks().unwrap_or_else(|| content.delta_since(&VersionVector::new()))
+}
+
+/// Checks a [`joined_delta`] that was decoded again, before it replaces anything.
+///
+/// # Errors
+/// Says why it does not load back to the version of `content`, which would be a bug and not a disk fault.
+pub fn check_joined(mut joined: Delta, content: &AnyDoc) -> Result<(), String> {
+    let empty = || AnyDoc::create(content.kind(), ReplicaId::MIN).ok_or("unknown kind of document");
+    if AnyDoc::is_compact(content.kind(), &joined) {
+        // What a new peer would get decodes every block, and is refused if one is malformed.
+        let mut lazy = empty()?;
+        lazy.apply_stored(&joined).map_err(|error| error.to_string())?;
+        joined = lazy.delta_since(&VersionVector::new());
+    }
+    let mut copy = empty()?;
+    copy.verify(&joined).and_then(|()| copy.apply_stored(&joined)).map_err(|error| error.to_string())?;
+    if copy.version() != content.version() {
+        return Err("the snapshot does not load back to the same version".to_owned());
+    }
+    Ok(())
+}
+
 /// The events of a document that reached the daemon between two times, in milliseconds since 1970.
 #[derive(Debug)]
 pub struct Arrival {
