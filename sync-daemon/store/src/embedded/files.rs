@@ -158,9 +158,12 @@ fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Erro
             format!("its format {format} is newer than {known}, the newest this program reads").into()
         );
     }
+    if let Some(format) = latest.filter(|format| tables::is_unreleased(*format)) {
+        return Err(super::verify::VerifyError::Unreleased(format).into());
+    }
     check_kinds(dir, options, Commit::Latest)?;
     let damage = match latest {
-        Some(format) if format < tables::FIRST_CHECKED => return upgrade(dir, options, format),
+        Some(tables::UNCHECKED) => return upgrade(dir, options),
         None => Some("its format cannot be read".to_owned()),
         Some(_) if dir.has(REBUILD) => Some(format!("the file {REBUILD} requests a rebuild")),
         Some(_) if len > options.verified_bytes && !dir.has(VERIFY) => {
@@ -207,11 +210,11 @@ fn rebuild(
     Ok(())
 }
 
-fn upgrade(dir: &(impl Directory + ?Sized), options: Options, format: u64) -> Result<(), Error> {
-    tracing::info!(from = format, to = tables::FORMAT, "upgrading the format of the store");
+fn upgrade(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Error> {
+    tracing::info!(from = tables::UNCHECKED, to = tables::FORMAT, "upgrading the format of the store");
     let logs = logs(dir)?;
     let is_complete = viewing(dir, options, Commit::Latest, |old| {
-        // These formats cannot tell which rows are damaged, and the copy would give them all valid checksums.
+        // This format cannot tell which rows are damaged, and the copy would give them all valid checksums.
         guarded(|| Ok(old.check_integrity()?))?;
         build(dir, options, |new| migrate::copy(old, &logs, new))
     })?;

@@ -41,7 +41,7 @@ impl Kinds {
     /// Returns an error if the tables or the log have a document of a missing kind. Reads the whole index,
     /// and skips what is damaged. `logs` has the bytes of both halves of the log.
     pub(super) fn check(self, db: &Database, logs: &[Vec<u8>; 2]) -> Result<(), Error> {
-        if reading(|| tables::format(db)).is_ok_and(|format| format < tables::FIRST_CHECKED) {
+        if reading(|| tables::format(db)).is_ok_and(|format| format == tables::UNCHECKED) {
             return migrate::each_kind(db, logs, |name, kind| self.require(name, kind));
         }
         let tx = db.begin_read()?;

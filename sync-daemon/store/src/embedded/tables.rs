@@ -39,9 +39,11 @@ pub(super) const WHOLE: Definition<u64, (u64, u64, u64)> = Definition::new("whol
 /// The names of all documents in the order in which peers compare them: by lane, and by [place](DocId::name_hash).
 pub(super) const PLACES: Definition<(u8, u64, &str), ()> = Definition::new("places.checked");
 pub(super) const FORMAT: u64 = 12;
-/// The first format whose rows have checksums. Format 10 adds tables, and format 11 documents in blocks
-/// and the writers in the change feed. Format 12 adds compact deltas.
-pub(super) const FIRST_CHECKED: u64 = 9;
+/// The format of release 0.1.0, whose rows have no checksums.
+pub(super) const UNCHECKED: u64 = 8;
+/// The first format of a release whose rows have checksums. Format 11 adds documents in blocks and the writers in the
+/// change feed. Format 12 adds compact deltas.
+pub(super) const FIRST_CHECKED: u64 = 10;
 /// A smaller document loads quickly in any form.
 const BLOCKS_AFTER_BYTES: usize = 32 << 10;
 /// Applying more deltas than this takes longer than loading the snapshot before them.
@@ -269,6 +271,11 @@ pub(super) fn format(db: &Database) -> Result<u64, Error> {
         return meta(db, FORMAT_KEY);
     }
     Ok(tx.open_table(META.unchecked())?.get(FORMAT_KEY)?.ok_or("it has no format number")?.value())
+}
+
+/// Whether only builds between the releases had this format. Such a store is refused.
+pub(super) fn is_unreleased(format: u64) -> bool {
+    format < FIRST_CHECKED && format != UNCHECKED
 }
 
 /// The index rows whose names begin with `prefix`.

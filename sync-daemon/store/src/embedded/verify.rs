@@ -122,6 +122,9 @@ pub enum VerifyError {
     /// The store has a format that this program does not know.
     #[error("its format {0} needs a newer version of sync-daemon")]
     Newer(u64),
+    /// The store has a format that only builds between the releases wrote.
+    #[error("no release has written its format {0}; start release 0.6.0 on it once, which upgrades it")]
+    Unreleased(u64),
     /// The store has a document of a kind that this build has no code for. The text names it.
     #[error("{0}")]
     MissingKind(String),
@@ -246,12 +249,13 @@ impl Check<'_> {
         let db = Arc::new(db);
         let checked = match (reading(|| tables::format(&db)), fault) {
             (Ok(format), _) if format > tables::FORMAT => Err(VerifyError::Newer(format)),
-            // These formats cannot tell which rows are damaged.
-            (Ok(format), Some(fault)) if format < tables::FIRST_CHECKED => {
+            (Ok(format), _) if tables::is_unreleased(format) => Err(VerifyError::Unreleased(format)),
+            // This format cannot tell which rows are damaged.
+            (Ok(tables::UNCHECKED), Some(fault)) => {
                 self.report(Remedy::Replace, fault);
                 Ok(())
             }
-            (Ok(format), None) if format < tables::FIRST_CHECKED => self.upgraded_copy(&db, logs),
+            (Ok(tables::UNCHECKED), None) => self.upgraded_copy(&db, logs),
             (_, fault) => {
                 self.findings.problems.extend(fault.map(|what| Problem { what, remedy: Remedy::Rebuild }));
                 self.content(&db, logs);
@@ -297,10 +301,8 @@ impl Check<'_> {
         self.findings.estimated = reading(|| INDEX.read(&tx)?.len()).unwrap_or_default();
         if self.rows(&tx) {
             self.part("the index", |_| check_index(&tx));
-            if reading(|| tables::format(db)).is_ok_and(|format| format > tables::FIRST_CHECKED) {
-                self.part("the table `changes`", |_| feed::rows::check(&tx));
-                self.part("the table `side`", |_| side::rows::check(&tx));
-            }
+            self.part("the table `changes`", |_| feed::rows::check(&tx));
+            self.part("the table `side`", |_| side::rows::check(&tx));
         }
         let records = self.part("the position of the log", |check| check.log(db, logs)).unwrap_or_default();
         let state = Arc::<StoreState>::default();

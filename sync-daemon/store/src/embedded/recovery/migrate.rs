@@ -1,16 +1,15 @@
-//! Upgrades stores of earlier formats. One of format 9 to 11 gets the new number, and the tables that it lacks. One of
-//! format 1 to 8, whose rows had no checksums, is copied into a new database.
+//! Upgrades stores of earlier formats. One of format 10 or 11 only gets the new number. One of format 8, whose rows had no
+//! checksums, is copied into a new database.
 
+use crdt::VersionVector;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
-use crdt::{Delta, VersionVector};
 use redb::{
     Database, Key, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableError, Value,
 };
 
 use super::quarantine::Report;
 use super::rebuild::Target;
-use crate::embedded::feed::{self, timelines};
 use crate::embedded::files::LOG_FILES;
 use crate::embedded::outbox::{EDITS, ELSEWHERE};
 use crate::embedded::tables::checksum::Definition;
@@ -20,14 +19,12 @@ use crate::embedded::wal::{self, Generations, Scan};
 use crate::embedded::{Error, StoreState};
 use crate::storage::Record;
 
-/// Format 1 had this instead of an index: by name, the number and the kind.
-pub(in crate::embedded) const DOCS_1: TableDefinition<'_, &str, (u64, u8)> = TableDefinition::new("docs");
 /// By name: why a document could not be read.
 const QUARANTINE_8: TableDefinition<'_, &str, &str> = TableDefinition::new("quarantine");
 /// The size of the head of a log record: generation, length and checksum.
 const HEAD: usize = 16;
 
-/// Upgrades a database of format 9 to 11 in one transaction, and leaves any other as it is.
+/// Upgrades a database of format 10 or 11 in one transaction, and leaves any other as it is.
 pub(in crate::embedded) fn upgrade(db: &Database, state: &StoreState) -> Result<(), Error> {
     let format = tables::format(db)?;
     if !(tables::FIRST_CHECKED..tables::FORMAT).contains(&format) {
@@ -35,10 +32,6 @@ pub(in crate::embedded) fn upgrade(db: &Database, state: &StoreState) -> Result<
     }
     tracing::info!(from = format, to = tables::FORMAT, "upgrading the format of the store");
     let tx = tables::begin(db)?;
-    if format == tables::FIRST_CHECKED {
-        timelines::create(&tx)?;
-        feed::rows::add_all(&tx)?;
-    }
     tables::set_format(&tx)?;
     tx.commit()?;
     state.health().check()
@@ -103,7 +96,6 @@ pub(in crate::embedded) fn each_kind(
 ) -> Result<(), Error> {
     let old = old.begin_read()?;
     each_row(&old, INDEX.unchecked(), |name, (_, kind, ..)| visit(name, Kind(kind)))?;
-    each_row(&old, DOCS_1, |name, (_, kind)| visit(name, Kind(kind)))?;
     scan_logs(&old, logs)?.records.iter().try_for_each(|record| visit(record.doc.as_str(), record.kind))
 }
 
@@ -119,7 +111,7 @@ fn scan_logs(old: &ReadTransaction, logs: &[Vec<u8>; 2]) -> Result<Scan, Error> 
     Ok(scan)
 }
 
-/// Visits the rows of a table, if the format had it.
+/// Visits the rows of a table, if it exists.
 fn each_row<K: Key + 'static, V: Value + 'static>(
     old: &ReadTransaction,
     table: TableDefinition<'_, K, V>,
@@ -147,29 +139,14 @@ fn copy_table<K: Key + 'static, V: Value + 'static>(
 /// The index rows of all documents, and reports about those that are invalid.
 fn listed(old: &ReadTransaction) -> Result<(SortedMap<DocId, Row>, Reports), Error> {
     let (mut rows, mut reports) = (SortedMap::new(), Reports::new());
-    let mut add = |name: &str, found: Result<(DocId, Row), Error>| {
-        match found {
+    each_row(old, INDEX.unchecked(), |name, value| {
+        match tables::found(name, value) {
             Ok((doc, row)) => drop(rows.insert(doc, row)),
             Err(error) => reports.push((name.to_owned(), Report::new(error, VersionVector::new()))),
         }
         Ok(())
-    };
-    each_row(old, INDEX.unchecked(), |name, value| add(name, tables::found(name, value)))?;
-    each_row(old, DOCS_1, |name, (number, kind)| {
-        let row = counted(old, Row::new(number, Kind(kind)));
-        add(name, row.and_then(|row| tables::found(name, row.value(&row.version_bytes()))))
     })?;
     Ok((rows, reports))
-}
-
-/// Counts the deltas of a document of format 1, and takes its version from their spans.
-fn counted(old: &ReadTransaction, mut row: Row) -> Result<Row, Error> {
-    for entry in old.open_table(DELTAS.unchecked())?.range((row.number, 0)..=(row.number, u64::MAX))? {
-        let (key, bytes) = entry?;
-        row.next = key.value().1;
-        row.add(bytes.value().len(), &Delta::from_bytes(bytes.value())?.spans);
-    }
-    Ok(row)
 }
 
 /// Reads the records of a generation. These logs did not note how far they were durable, so an invalid record counts as damage

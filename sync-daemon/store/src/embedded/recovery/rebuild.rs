@@ -44,12 +44,10 @@ pub(in crate::embedded) fn verify(db: &mut Database) -> Result<(), Error> {
     intact(&tx, &FOLDERS)?;
     intact(&tx, &SUMS)?;
     intact(&tx, &SKETCHES)?;
-    if tables::format(db)? > tables::FIRST_CHECKED {
-        intact(&tx, &CHANGES)?;
-        intact(&tx, &CHANGED)?;
-        intact(&tx, &TIMELINES)?;
-        intact(&tx, &side::rows::SIDE)?;
-    }
+    intact(&tx, &CHANGES)?;
+    intact(&tx, &CHANGED)?;
+    intact(&tx, &TIMELINES)?;
+    intact(&tx, &side::rows::SIDE)?;
     tables::list(db, &mut |_, _, _| {})
 }
 
@@ -233,7 +231,6 @@ pub(in crate::embedded) fn salvage(
     new: &Target<'_>,
     log_owner: Option<u64>,
 ) -> Result<bool, Error> {
-    let has_side_records = !matches!(reading(|| tables::format(old)), Ok(tables::FIRST_CHECKED));
     let old = old.begin_read()?;
     let listing = Listing::of(&old)?;
     if !listing.is_complete && listing.rows.is_empty() && listing.lost.is_empty() {
@@ -255,7 +252,7 @@ pub(in crate::embedded) fn salvage(
     new.copy(&old, &MARKS, |_| true)?;
     copy_meta(&old, new, log_owner, numbers.last().map_or(0, |last| last + 1))?;
     new.index(&listing.rows, |_| true)?;
-    let has_all_side_records = !has_side_records || side::rows::salvage(&old, new)?;
+    let has_all_side_records = side::rows::salvage(&old, new)?;
     if !has_all_side_records {
         tracing::error!("some saved versions, cursors or idempotency keys were damaged, and are lost");
     }

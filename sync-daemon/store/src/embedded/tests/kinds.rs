@@ -49,15 +49,13 @@ async fn documents_of_a_missing_kind_are_found_in_the_log_and_in_the_tables() {
 
 #[tokio::test]
 async fn an_older_store_is_upgraded_only_if_all_its_documents_can_be_read() {
-    for format in 1..tables::FIRST_CHECKED {
-        let [yjs, native] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        write_store_of_kind(yjs.path(), format, Kind::YJS);
-        assert_refused_unchanged(yjs.path(), "Yjs document \"in/d\"");
-        write_store_of_kind(native.path(), format, Kind::DOC);
-        let opened = open_without_gateways(native.path()).unwrap();
-        assert!(read(&opened.store, "in/d").await.is_some());
-        opened.close().await;
-    }
+    let [yjs, native] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    write_store_of_kind(yjs.path(), Kind::YJS);
+    assert_refused_unchanged(yjs.path(), "Yjs document \"in/d\"");
+    write_store_of_kind(native.path(), Kind::DOC);
+    let opened = open_without_gateways(native.path()).unwrap();
+    assert!(read(&opened.store, "in/d").await.is_some());
+    opened.close().await;
 }
 
 #[tokio::test]

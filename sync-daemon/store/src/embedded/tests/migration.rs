@@ -2,7 +2,7 @@
 
 use crdt::doc::AnyDoc;
 use crdt::{Delta, Replicated};
-use redb::{ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{ReadableDatabase, ReadableTable};
 
 use super::maintenance::Stepped;
 use super::{id, read, record};
@@ -14,7 +14,7 @@ use crate::embedded::*;
 /// The generations of the halves of the log.
 const GENERATIONS: [u64; 2] = [0x1111_2222_3333_4444, 0x5555_6666_7777_8888];
 
-/// A record of the log as formats 3 to 8 wrote it.
+/// A record of the log as format 8 wrote it.
 fn log_record(generation: u64, record: &Record) -> Vec<u8> {
     let name = record.doc.as_str().as_bytes();
     let content = [&[name.len() as u8], name, &[record.kind.0], &record.delta.to_bytes()].concat();
@@ -23,14 +23,19 @@ fn log_record(generation: u64, record: &Record) -> Vec<u8> {
     [&head[..], &sum.to_le_bytes(), &content].concat()
 }
 
-/// Writes a store as a program of this format left it when it was killed. It has the document `in/d`, with a joined delta, two
-/// more in the tables, and one in each half of the log that the format had. Returns that document.
-fn write_store(dir: &(impl Directory + ?Sized), format: u64) -> crdt::Doc {
-    write_store_of_kind(dir, format, Kind::DOC)
+/// Writes a store as a program of format 8 left it when it was killed. It has the document `in/d`, with a joined delta, two
+/// more in the tables, and one in each half of the log. Returns that document.
+fn write_store(dir: &(impl Directory + ?Sized)) -> crdt::Doc {
+    write_store_of_kind(dir, Kind::DOC)
 }
 
 /// Like [`write_store`], but the index gives the document this kind.
-pub(super) fn write_store_of_kind(dir: &(impl Directory + ?Sized), format: u64, kind: Kind) -> crdt::Doc {
+pub(super) fn write_store_of_kind(dir: &(impl Directory + ?Sized), kind: Kind) -> crdt::Doc {
+    write_store_with(dir, kind, true)
+}
+
+/// A store gets its id only once its log has the full size, so one without an id has a small log.
+fn write_store_with(dir: &(impl Directory + ?Sized), kind: Kind, has_id: bool) -> crdt::Doc {
     let mut doc = crdt::Doc::new(id(1));
     let edit = |doc: &mut crdt::Doc, n| Record { doc: "in/d".parse().unwrap(), ..record(doc, n) };
     (0..3).for_each(|n| drop(edit(&mut doc, n)));
@@ -41,12 +46,8 @@ pub(super) fn write_store_of_kind(dir: &(impl Directory + ?Sized), format: u64, 
         let (mut meta, mut deltas) =
             (tx.open_table(META.unchecked()).unwrap(), tx.open_table(DELTAS.unchecked()).unwrap());
         let (mut row, bytes) = (Row::new(5, kind), joined.to_bytes());
-        if format < 5 {
-            deltas.insert((5, 2), &bytes[..]).unwrap();
-        } else {
-            tx.open_table(WHOLE.unchecked()).unwrap().insert(5, (1, 1, 2)).unwrap();
-            tx.open_table(PIECES.unchecked()).unwrap().insert((5, 1, 0), &bytes[..]).unwrap();
-        }
+        tx.open_table(WHOLE.unchecked()).unwrap().insert(5, (1, 1, 2)).unwrap();
+        tx.open_table(PIECES.unchecked()).unwrap().insert((5, 1, 0), &bytes[..]).unwrap();
         row.next = 2;
         row.add(bytes.len(), &joined.spans);
         for n in 3..5 {
@@ -54,37 +55,18 @@ pub(super) fn write_store_of_kind(dir: &(impl Directory + ?Sized), format: u64, 
             deltas.insert((5, row.next), &delta.to_bytes()[..]).unwrap();
             row.add(delta.to_bytes().len(), &delta.spans);
         }
-        if format == 1 {
-            tx.open_table(recovery::migrate::DOCS_1).unwrap().insert("in/d", (5, kind.0)).unwrap();
-        } else {
-            tx.open_table(INDEX.unchecked())
-                .unwrap()
-                .insert("in/d", row.value(&row.version_bytes()))
-                .unwrap();
-        }
-        if format >= 5 {
-            let elsewhere = tables::without_content(&row.version).to_bytes();
-            tx.open_table(outbox::ELSEWHERE.unchecked()).unwrap().insert("in/d", &elsewhere[..]).unwrap();
-        }
-        if format == 7 {
-            let totals: TableDefinition<'_, (u8, u64), (u64, u128)> = TableDefinition::new("totals");
-            tx.open_table(totals).unwrap().insert((0, 0), (1, 1)).unwrap();
-        }
-        let rows = [
-            (1, "format", format),
-            (3, "log", GENERATIONS[0]),
-            (4, "next", GENERATIONS[1]),
-            (7, "number", 6),
-            (8, "id", 77),
-        ];
-        for (_, key, value) in rows.into_iter().filter(|(since, ..)| format >= *since) {
+        tx.open_table(INDEX.unchecked()).unwrap().insert("in/d", row.value(&row.version_bytes())).unwrap();
+        let elsewhere = tables::without_content(&row.version).to_bytes();
+        tx.open_table(outbox::ELSEWHERE.unchecked()).unwrap().insert("in/d", &elsewhere[..]).unwrap();
+        let rows = [("format", 8), ("log", GENERATIONS[0]), ("next", GENERATIONS[1]), ("number", 6)];
+        for (key, value) in rows.into_iter().chain(has_id.then_some(("id", 77))) {
             meta.insert(key, value).unwrap();
         }
     }
     tx.commit().unwrap();
-    for (half, generation) in GENERATIONS.into_iter().enumerate().take(format.saturating_sub(2) as usize) {
+    for (half, generation) in GENERATIONS.into_iter().enumerate() {
         let file = dir.file(files::LOG_FILES[half]).unwrap();
-        file.set_len(if format == 8 { LOG_BYTES } else { 4096 }).unwrap();
+        file.set_len(if has_id { LOG_BYTES } else { 4096 }).unwrap();
         file.write(0, &log_record(generation, &edit(&mut doc, 9))).unwrap();
         file.sync_data().unwrap();
     }
@@ -93,17 +75,17 @@ pub(super) fn write_store_of_kind(dir: &(impl Directory + ?Sized), format: u64, 
 }
 
 #[tokio::test]
-async fn stores_of_all_earlier_formats_are_upgraded() {
-    for format in 1..tables::FIRST_CHECKED {
+async fn a_store_of_format_8_is_upgraded() {
+    for has_id in [true, false] {
         let dir = tempfile::tempdir().unwrap();
-        let mut doc = write_store(dir.path(), format);
+        let mut doc = write_store_with(dir.path(), Kind::DOC, has_id);
         for round in 0..2 {
             let opened = Store::open(dir.path()).unwrap();
-            assert_eq!(opened.store.state.health().quarantined(), Vec::<String>::new(), "format {format}");
-            assert_eq!(opened.id == 77, format == 8);
+            assert_eq!(opened.store.state.health().quarantined(), Vec::<String>::new());
+            assert_eq!(opened.id == 77, has_id);
             let listed = opened.docs().remove(0);
-            assert_eq!(listed.version, *doc.version(), "format {format}");
-            assert_eq!(listed.outbox.remote_version().total(), if format >= 5 { 5 } else { 0 });
+            assert_eq!(listed.version, *doc.version());
+            assert_eq!(listed.outbox.remote_version().total(), 5);
             let (stored, _) = read(&opened.store, "in/d").await.unwrap();
             assert_eq!(stored.as_doc().unwrap().value(), doc.value());
             opened.store.append(Record { doc: listed.doc, ..record(&mut doc, round) }).await;
@@ -127,7 +109,7 @@ async fn stores_of_all_earlier_formats_are_upgraded() {
 #[test]
 fn an_upgrade_survives_a_power_cut_at_any_operation() {
     let (old, mut rng) = (Disk::default(), fastrand::Rng::with_seed(1));
-    let doc = write_store(&old, 7); // its small log is quick to read
+    let doc = write_store_with(&old, Kind::DOC, false); // its small log is quick to read
     // Most operations write one page of the new file, and are alike.
     for operations in (0..).filter(|n| n % 5 == 0 || *n > 100) {
         let disk = old.copy().fuse(Some(operations));
@@ -145,18 +127,13 @@ fn an_upgrade_survives_a_power_cut_at_any_operation() {
     }
 }
 
-/// A store of format 9 whose program was killed, with documents in the tables and in the log. That format had
-/// the same log and rows as its successor, without the tables of the change feed and the side records.
-fn store_of_format_9() -> Disk {
+/// A store of a format with checksums whose program was killed, with documents in the tables and in the log.
+fn store_of_format(format: u64) -> Disk {
     let mut store = Stepped::open(&Disk::default());
     store.add(5);
     let tx = store.checkpointer.db.begin_write().unwrap();
-    for table in ["changes", "changed", "timelines", "side", "blobs"] {
-        assert!(tx.delete_table(TableDefinition::<u64, u64>::new(&format!("{table}.checked"))).unwrap());
-    }
-    META.write(&tx).unwrap().remove(feed::rows::END).unwrap();
-    META.write(&tx).unwrap().insert(tables::FORMAT_KEY, 9).unwrap();
-    tx.open_table(META.unchecked()).unwrap().insert(tables::FORMAT_KEY, 9).unwrap();
+    META.write(&tx).unwrap().insert(tables::FORMAT_KEY, format).unwrap();
+    tx.open_table(META.unchecked()).unwrap().insert(tables::FORMAT_KEY, format).unwrap();
     tx.commit().unwrap();
     store.disk.copy()
 }
@@ -176,8 +153,8 @@ fn assert_is_upgraded(disk: &Disk) {
 }
 
 #[test]
-fn a_store_of_format_9_gets_a_feed_despite_a_power_cut_at_any_operation() {
-    let disk = store_of_format_9();
+fn a_store_of_format_10_keeps_its_feed_and_gets_the_new_number_despite_a_power_cut_at_any_operation() {
+    let disk = store_of_format(10);
     disk.record_cuts(testing::crash::number("SEED", 1));
     assert_is_upgraded(&disk);
     let cuts = disk.take_cuts();
@@ -186,38 +163,53 @@ fn a_store_of_format_9_gets_a_feed_despite_a_power_cut_at_any_operation() {
 }
 
 #[test]
-fn a_store_of_format_10_keeps_its_feed_and_gets_a_number_that_its_program_refuses() {
-    let mut store = Stepped::open(&Disk::default());
-    store.add(5);
-    let tx = store.checkpointer.db.begin_write().unwrap();
-    META.write(&tx).unwrap().insert(tables::FORMAT_KEY, 10).unwrap();
-    tx.open_table(META.unchecked()).unwrap().insert(tables::FORMAT_KEY, 10).unwrap();
-    tx.commit().unwrap();
-    assert_is_upgraded(&store.disk.copy());
-}
-
-#[test]
-fn a_store_of_format_9_can_be_rebuilt() {
-    let disk = store_of_format_9();
+fn a_store_of_format_10_can_be_rebuilt() {
+    let disk = store_of_format(10);
     disk.file(files::REBUILD).unwrap();
     assert_is_upgraded(&disk);
 }
 
-#[test]
-fn a_store_of_format_9_can_be_verified() {
-    let (disk, dir) = (store_of_format_9(), tempfile::tempdir().unwrap());
+fn directory_with(disk: &Disk) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
     for name in [files::TABLES].into_iter().chain(files::LOG_FILES) {
         std::fs::write(dir.path().join(name), wal::contents(&*disk.file(name).unwrap()).unwrap()).unwrap();
     }
+    dir
+}
+
+#[test]
+fn a_store_of_format_10_can_be_verified() {
+    let dir = directory_with(&store_of_format(10));
     let findings = verify::verify_store(dir.path(), |_| Ok(()), |_| ()).unwrap();
     assert_eq!((findings.documents, findings.problems), (5, vec![]));
+}
+
+#[test]
+fn a_store_of_a_format_that_no_release_wrote_is_refused_unchanged() {
+    let unchecked = [1, 7].map(|format| {
+        let dir = tempfile::tempdir().unwrap();
+        write_store(dir.path());
+        let db = Database::open(dir.path().join(files::TABLES)).unwrap();
+        let tx = db.begin_write().unwrap();
+        tx.open_table(META.unchecked()).unwrap().insert(tables::FORMAT_KEY, format).unwrap();
+        tx.commit().unwrap();
+        (format, dir)
+    });
+    for (format, dir) in unchecked.into_iter().chain([(9, directory_with(&store_of_format(9)))]) {
+        let before = std::fs::read(dir.path().join(files::TABLES)).unwrap();
+        let error = Store::open(dir.path()).unwrap_err().to_string();
+        assert!(error.contains(&format!("its format {format};")) && error.contains("0.6.0"), "{error}");
+        let checked = verify::verify_store(dir.path(), |_| Ok(()), |_| ());
+        assert!(matches!(checked, Err(verify::VerifyError::Unreleased(found)) if found == format));
+        assert!(std::fs::read(dir.path().join(files::TABLES)).unwrap() == before);
+    }
 }
 
 /// The upgrade would give a damaged value a valid checksum.
 #[test]
 fn a_damaged_store_of_an_earlier_format_is_refused_unchanged() {
     let dir = tempfile::tempdir().unwrap();
-    write_store(dir.path(), 8);
+    write_store(dir.path());
     super::damage::replace_in(dir.path(), files::TABLES, b"in/d", b"in/e");
     let before = std::fs::read(dir.path().join(files::TABLES)).unwrap();
     let error = Store::open(dir.path()).unwrap_err().to_string();
@@ -228,7 +220,7 @@ fn a_damaged_store_of_an_earlier_format_is_refused_unchanged() {
 #[tokio::test]
 async fn damage_in_a_log_of_an_earlier_format_is_reported_and_later_records_are_kept() {
     let dir = tempfile::tempdir().unwrap();
-    write_store(dir.path(), 8);
+    write_store(dir.path());
     let new = |name: &str| Record { doc: name.parse().unwrap(), ..record(&mut crdt::Doc::new(id(2)), 0) };
     let records = ["first", "second", "third"].map(|name| log_record(GENERATIONS[1], &new(name)));
     dir.path().file(files::LOG_FILES[1]).unwrap().write(0, &records.concat()).unwrap();
