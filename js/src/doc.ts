@@ -176,11 +176,6 @@ export class Doc extends MapHandle {
     return this.engine.raw.saveQuickly()
   }
 
-  /** Like `save`, for earlier releases, which cannot read a large document that is saved in blocks. */
-  saveCompatible(): Uint8Array {
-    return this.engine.raw.saveCompatible()
-  }
-
   /** What a replica at this version lacks; by default, everything. */
   deltaSince(version: Version = {}): Uint8Array {
     return this.engine.raw.deltaSince(packObject(version, 'version'))

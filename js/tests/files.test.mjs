@@ -1,19 +1,17 @@
-// Large documents are saved in blocks, which earlier releases cannot read.
+// Large documents are saved in blocks.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Doc } from '@sync-daemon/crdt'
 
 const FORMAT = 4
 
-test('a large document loads and merges from both of its saved forms', () => {
+test('a large document loads and merges', () => {
   const doc = Doc.from({ readings: Array.from({ length: 2_000 }, (_, n) => n) })
-  const files = [doc.save(), doc.saveCompatible()]
-  assert.deepEqual(files.map(file => file[FORMAT]), [10, 6])
-  for (const file of files) {
-    const merged = new Doc()
-    merged.apply(file)
-    assert.deepEqual([Doc.load(file).toJSON(), merged.toJSON()], [doc.toJSON(), doc.toJSON()])
-  }
+  const file = doc.save()
+  assert.equal(file[FORMAT], 10)
+  const merged = new Doc()
+  merged.apply(file)
+  assert.deepEqual([Doc.load(file).toJSON(), merged.toJSON()], [doc.toJSON(), doc.toJSON()])
 })
 
 test('a quick save loads and merges', () => {

@@ -102,6 +102,11 @@ pub enum DecodeError {
         /// The newest one that this library reads.
         known: u64,
     },
+    /// The input uses a format from before the first release, which no release has written.
+    Unreleased {
+        /// The format number in the input.
+        found: u64,
+    },
 }
 
 messages! { DecodeError {
@@ -111,6 +116,7 @@ messages! { DecodeError {
     Self::Trailing { left } => "{left} unexpected bytes after the end; nothing was changed",
     Self::Checksum => "checksum mismatch: the data is corrupt; nothing was changed",
     Self::Version { found, known } => "format or type {found} is newer than {known}, the newest this program reads; nothing was changed",
+    Self::Unreleased { found } => "format {found} is older than release 0.1.0, and is not read; nothing was changed",
 } }
 
 /// A value with a canonical byte form.
@@ -549,11 +555,14 @@ pub fn unseal<'a>(
         return Err(DecodeError::Invalid { at: 0, what: "wrong file type: the magic bytes do not match" });
     }
     let format = r.u8()?;
-    if !formats.contains(&format) {
+    if format > *formats.end() {
         return Err(DecodeError::Version { found: format.into(), known: (*formats.end()).into() });
     }
     if crc32fast::hash(content) != u32::from_le_bytes(*sum) {
         return Err(DecodeError::Checksum);
+    }
+    if format < *formats.start() {
+        return Err(DecodeError::Unreleased { found: format.into() });
     }
     Ok((format, r.raw(r.remaining())?))
 }

@@ -17,7 +17,6 @@ use miniz_oxide::deflate::core::{
 };
 use zune_inflate::{DeflateDecoder, DeflateOptions};
 
-mod bit_packed;
 pub(crate) mod columns;
 pub(crate) mod damage;
 pub(crate) mod file;
@@ -200,11 +199,8 @@ fn read_parts<'a>(r: &mut Reader<'a>) -> Result<(usize, &'a [u8]), DecodeError> 
 
 /// Decompresses `bytes`, whose ratio to `len` has been checked.
 fn unpack(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
-    match bytes.first().map(|first| first & 0b111) {
-        Some(huffman::MARK) => huffman::unpack(bytes, len),
-        Some(bit_packed::MARK) => bit_packed::unpack(bytes, len),
-        _ => inflate(bytes, len),
-    }
+    let is_coded = bytes.first().is_some_and(|first| first & 0b111 == huffman::MARK);
+    if is_coded { huffman::unpack(bytes, len) } else { inflate(bytes, len) }
 }
 
 fn inflate(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {

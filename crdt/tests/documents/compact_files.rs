@@ -169,7 +169,7 @@ impl Trial {
             pull(&mut trial.peer, &trial.model);
         }
         let checked = Doc::load_untrusted(&trial.lazy.save_quickly(), id(4)).unwrap();
-        assert!(checked.save_compatible() == trial.model.save_compatible());
+        assert!(checked.save_without_blocks() == trial.model.save_without_blocks());
         trial.check_past();
     }
 
@@ -291,7 +291,7 @@ impl Trial {
         assert_eq!(self.lazy.conflicts(), self.model.conflicts());
         self.check_old_cursors();
         self.check_old_versions();
-        assert!(self.lazy.save_compatible() == self.model.save_compatible());
+        assert!(self.lazy.save_without_blocks() == self.model.save_without_blocks());
         assert!(whole(&self.lazy) == whole(&self.model));
         assert_eq!(self.lazy.damage(), None);
     }
@@ -387,7 +387,7 @@ fn equal_documents_save_equal_bytes_however_they_were_loaded() {
         reloaded,
         restored,
         |doc, author| Doc::load(&doc.save(), id(author)).unwrap(),
-        |doc, author| Doc::load(&doc.save_compatible(), id(author)).unwrap(),
+        |doc, author| Doc::load(&doc.save_without_blocks(), id(author)).unwrap(),
         |doc, author| Doc::load_untrusted(&doc.save_quickly(), id(author)).unwrap(),
     ];
     let mut copies = ways.map(|_| model.clone());
@@ -521,7 +521,7 @@ fn a_forged_file_is_refused_or_harmless() {
                     5 => _ = old_cursors.iter().filter_map(|cursor| loaded.position(cursor)).count(),
                     6 => _ = loaded.conflicts(),
                     7 => _ = doc(6).merge(&loaded),
-                    _ => _ = [loaded.save(), loaded.save_compatible(), loaded.save_shallow()],
+                    _ => _ = [loaded.save(), loaded.save_without_blocks(), loaded.save_shallow()],
                 }
             }
             if loaded.damage().is_some() {

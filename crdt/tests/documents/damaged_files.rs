@@ -98,8 +98,12 @@ fn every_way_of_saving_keeps_the_malformed_block_and_the_later_edits() {
         tx.text("other").insert(0, "in the same block");
         tx.text("note").insert(0, "blind ");
     });
-    let files =
-        [damaged.save(), damaged.save_compatible(), damaged.save_without_history(), damaged.save_shallow()];
+    let files = [
+        damaged.save(),
+        damaged.save_without_blocks(),
+        damaged.save_without_history(),
+        damaged.save_shallow(),
+    ];
     let pieces = Doc::load_incremental(&damaged.save_incremental(&VersionVector::new()), id(3)).unwrap().doc;
     for copy in files.iter().map(|file| Doc::load(file, id(3)).unwrap()).chain([pieces]) {
         assert!(copy.damage().is_some() && find(&copy.save(), BROKEN).is_some());
@@ -116,7 +120,7 @@ fn a_malformed_history_of_a_text_is_reported_in_a_file_without_blocks() {
     let mut original = doc(1);
     original.transact(0, |tx| tx.text("note").insert(0, "a first draft"));
     original.transact(0, |tx| tx.text("note").replace(2..7, "second"));
-    let (file, mut reported) = (original.save_compatible(), 0);
+    let (file, mut reported) = (original.save_without_blocks(), 0);
     for at in 0..file.len() - FORMAT - 5 {
         let Ok(mut loaded) = Doc::load(&forge(&file, |content| content[at] ^= 2), id(2)) else { continue };
         let Some(shown) = loaded.text("note").map(ToString::to_string) else { continue };
@@ -148,7 +152,7 @@ fn a_malformed_kept_history_is_reported_and_kept() {
     let mut loaded = Doc::load(&file, id(2)).unwrap();
     assert_eq!(loaded.diff(&then, loaded.version()), Err(HistoryError::Damaged));
     assert_eq!(loaded.at(&then).unwrap().get("/title"), Some("second".into()));
-    assert!(loaded.save() == file && loaded.save_compatible() == file);
+    assert!(loaded.save() == file && loaded.save_without_blocks() == file);
     loaded.trim_history(original.version());
     assert_eq!(Doc::load_untrusted(&loaded.save(), id(3)).unwrap().value(), original.value());
 }

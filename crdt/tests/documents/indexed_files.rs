@@ -56,7 +56,7 @@ fn a_lazily_loaded_document_behaves_like_one_that_was_decoded_at_once() {
         let (mut lazy, mut model) = (board(300), board(300));
         let mut peer = model.fork(id(2));
         for round in 0..12 {
-            let (saved, unindexed) = (lazy.save(), model.save_compatible());
+            let (saved, unindexed) = (lazy.save(), model.save_without_blocks());
             let encoded_anew = Doc::load(&unindexed, id(9)).unwrap().save();
             assert!(saved[FORMAT] == 10 && saved == encoded_anew, "seed {seed}, round {round}");
             // Every other round goes on with the blocks that saving has left behind.
@@ -83,7 +83,7 @@ fn a_lazily_loaded_document_behaves_like_one_that_was_decoded_at_once() {
             assert_eq!(lazy.get("/cards/3"), model.get("/cards/3"));
         }
         assert_eq!((lazy.rich_value(), lazy.conflicts()), (model.rich_value(), model.conflicts()));
-        assert_eq!((lazy.save_compatible(), whole(&lazy)), (model.save_compatible(), whole(&model)));
+        assert_eq!((lazy.save_without_blocks(), whole(&lazy)), (model.save_without_blocks(), whole(&model)));
     }
 }
 
@@ -106,7 +106,7 @@ fn a_history_in_batches_shows_the_same_past_as_one_that_is_saved_whole() {
         }
         assert_eq!(lazy.delta_since(peer.version()), model.delta_since(peer.version()));
         pull(&mut peer, &lazy);
-        let files = [lazy.save(), model.save_compatible()];
+        let files = [lazy.save(), model.save_without_blocks()];
         assert_eq!([files[0][FORMAT], files[1][FORMAT]], [10, 9]);
         if round % 3 < 2 {
             [lazy, model] = files.map(|file| Doc::load(&file, id(10 + round as usize)).unwrap());
@@ -116,7 +116,10 @@ fn a_history_in_batches_shows_the_same_past_as_one_that_is_saved_whole() {
         assert_eq!(lazy.at(version).unwrap().value(), model.at(version).unwrap().value());
         assert_eq!(lazy.diff(version, lazy.version()), model.diff(version, model.version()));
     }
-    assert!(Doc::load_untrusted(&lazy.save(), id(9)).unwrap().save_compatible() == model.save_compatible());
+    assert!(
+        Doc::load_untrusted(&lazy.save(), id(9)).unwrap().save_without_blocks()
+            == model.save_without_blocks()
+    );
 }
 
 #[test]
@@ -209,6 +212,16 @@ fn blocks_that_unpack_to_too_much_together_are_refused() {
     w.u64(0);
     let error = Doc::load_untrusted(&seal(b"CRDT", 10, &w.into_body()), id(2)).unwrap_err();
     assert!(error.to_string().contains("compression ratio of the blocks"), "{error}");
+}
+
+#[test]
+fn a_file_for_an_import_has_blocks_unless_they_would_be_refused() {
+    assert_eq!(board(300).save_for_import()[FORMAT], 10);
+    let (mut huge, page) = (doc(1), "x".repeat(64 << 10));
+    huge.transact(0, |tx| (0..1_100).for_each(|n| tx.put(&n.to_string(), page.as_str())));
+    let file = huge.save_for_import();
+    assert_eq!(file[FORMAT], 6);
+    assert_eq!(Doc::load_untrusted(&file, id(2)).unwrap().version(), huge.version());
 }
 
 #[test]

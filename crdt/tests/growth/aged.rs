@@ -76,7 +76,7 @@ fn rewrite_note(tx: &mut Tx<'_>) {
 fn an_old_list_costs_less_than_its_past() {
     let total = |save| costs(4_000, save, work_off_task).iter().map(|cost| cost.bytes).sum::<u64>();
     let closed = total(Doc::save_quickly);
-    let open = total(Doc::save_compatible);
+    let open = total(Doc::save_without_blocks);
     assert!(2 * closed < open, "{closed} bytes with a closed past, {open} with an open one");
 }
 

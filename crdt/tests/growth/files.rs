@@ -30,7 +30,7 @@ fn type_in(board: &mut Doc, card: usize) {
 #[test]
 fn using_one_card_decodes_little() {
     let (board, writer) = (board(), id(CARDS));
-    let (indexed, unindexed) = (board.save(), board.save_compatible());
+    let (indexed, unindexed) = (board.save(), board.save_without_blocks());
     let [lazy, eager] = [indexed, unindexed].map(|saved| {
         let mut reader = board.clone();
         let (edited, cost) = measure(|| {
@@ -66,7 +66,7 @@ fn a_kept_history_is_neither_decoded_nor_encoded_for_an_edit() {
     let mut board = board();
     board.keep_history();
     (0..CARDS).for_each(|card| type_in(&mut board, card));
-    let [lazy, eager] = [board.save(), board.save_compatible()].map(|saved| {
+    let [lazy, eager] = [board.save(), board.save_without_blocks()].map(|saved| {
         cost(|| {
             let mut loaded = Doc::load(&saved, id(CARDS)).unwrap();
             type_in(&mut loaded, 500);

@@ -1,4 +1,4 @@
-//! Frozen bytes: what was once written is read for ever, and is still written so. To add a file for a new format
+//! Frozen bytes: what a release has written is read for ever, and most is still written so. To add a file for a new format
 //! run with `GOLDEN=write`; files that are here never change.
 
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use automerge::transaction::Transactable;
 use automerge::{ROOT, ReadDoc};
 use crdt::automerge::AutomergeDoc;
 use crdt::causal::Tagged;
-use crdt::codec::{DecodeError, from_bytes, to_bytes};
+use crdt::codec::{DecodeError, from_bytes, seal, to_bytes};
 use crdt::context::{CausalContext, DotRanges};
 use crdt::counter::{BoundedCounter, GCounter, PnCounter};
 use crdt::doc::{AnyDoc, Cursor, Expand};
@@ -102,7 +102,7 @@ fn documents_with_moves() {
     frozen("delta-moves.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
     let in_blocks =
         if cfg!(debug_assertions) { frozen("doc-11.bin", &doc.save()) } else { old("doc-11.bin") };
-    for (format, file) in [(6, frozen("doc-6-moves.bin", &doc.save_compatible())), (11, in_blocks)] {
+    for (format, file) in [(6, frozen("doc-6-moves.bin", &doc.save_without_blocks())), (11, in_blocks)] {
         assert_eq!(file[4], format);
         assert_eq!(Doc::load(&file, id(9)).unwrap().to_string(), json);
         assert_eq!(Doc::load_untrusted(&file, id(9)).unwrap().to_string(), json);
@@ -137,7 +137,7 @@ fn compact_documents() {
     for load in [Doc::load, Doc::load_untrusted] {
         let copy = load(&file, id(9)).unwrap();
         assert_eq!(copy.rich_value(), doc.rich_value());
-        assert_eq!(copy.save_compatible(), doc.save_compatible());
+        assert_eq!(copy.save_without_blocks(), doc.save_without_blocks());
     }
 }
 
@@ -244,7 +244,7 @@ fn one_edit() {
     b.transact(1_790_000_000_001, |tx| tx.map("form").put("name", "Grace"));
     let delta = frozen("delta-one-edit.bin", &b.delta_since(&before).to_bytes());
     a.apply(&Delta::from_bytes(&delta).unwrap()).unwrap();
-    assert_eq!(a.save_compatible(), b.save_compatible());
+    assert_eq!(a.save_without_blocks(), b.save_without_blocks());
 
     let (mut a, mut b) = (Replica::<LwwMap<String, String>>::new(id(1)), Replica::new(id(2)));
     b.apply(&a.edit(1_790_000_000_000, |map, cx| map.put("name".into(), "Ada".into(), cx)));
@@ -337,16 +337,12 @@ fn doc_with_tree() -> Doc {
 #[test]
 fn documents_with_trees() {
     let doc = doc_with_tree();
-    for saved in
-        [frozen("doc-6-tree.bin", &doc.save_compatible()), old("doc-4-tree.bin"), old("doc-2-tree.bin")]
-    {
-        let copy = Doc::load(&saved, id(9)).unwrap();
-        assert_eq!((copy.value(), copy.save_compatible()), (doc.value(), doc.save_compatible()));
-        assert_eq!(copy.get("/outline/1/data/title"), Some("x".into()));
-    }
+    let copy = Doc::load(&frozen("doc-6-tree.bin", &doc.save_without_blocks()), id(9)).unwrap();
+    assert_eq!((copy.value(), copy.save_without_blocks()), (doc.value(), doc.save_without_blocks()));
+    assert_eq!(copy.get("/outline/1/data/title"), Some("x".into()));
     let delta = doc.delta_since(&VersionVector::new());
     for delta in [frozen("delta-tree-2.bin", &delta.to_bytes()), old("delta-tree.bin")] {
-        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
+        assert_eq!(taken_in(&delta).save_without_blocks(), doc.save_without_blocks());
     }
 }
 
@@ -378,18 +374,14 @@ fn documents_with_marks() {
     let doc = doc_with_marks();
     let json = r#"[{"attributes":{"bold":true,"colour":0.5,"link":"https://a.example"},"insert":"gr"},{"attributes":{"colour":0.5,"link":"https://a.example"},"insert":"ü"},{"attributes":{"bold":"very","colour":0.5,"link":"https://a.example"},"insert":" 👋,"},{"attributes":{"colour":0.5,"link":"https://a.example"},"insert":" world"}]"#;
     assert_eq!(doc.to_delta("note").unwrap().to_string(), json);
-    for saved in
-        [frozen("doc-6-marks.bin", &doc.save_compatible()), old("doc-4-marks.bin"), old("doc-2-marks.bin")]
-    {
-        let copy = Doc::load(&saved, id(9)).unwrap();
-        assert_eq!(
-            (copy.to_delta("note"), copy.save_compatible()),
-            (doc.to_delta("note"), doc.save_compatible())
-        );
-    }
+    let copy = Doc::load(&frozen("doc-6-marks.bin", &doc.save_without_blocks()), id(9)).unwrap();
+    assert_eq!(
+        (copy.to_delta("note"), copy.save_without_blocks()),
+        (doc.to_delta("note"), doc.save_without_blocks())
+    );
     let delta = doc.delta_since(&VersionVector::new());
     for delta in [frozen("delta-marks-2.bin", &delta.to_bytes()), old("delta-marks.bin")] {
-        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
+        assert_eq!(taken_in(&delta).save_without_blocks(), doc.save_without_blocks());
     }
 }
 
@@ -428,10 +420,10 @@ fn documents_with_later_types() {
     let doc = doc_with_later_types();
     let json = r#"{"admins":["grüße"],"best":9,"events":["made","by b",0.5],"form":{"least":-9223372036854775808},"open":true}"#;
     assert_eq!(doc.value().to_string(), json);
-    let copy = Doc::load(&frozen("doc-6-later-types.bin", &doc.save_compatible()), id(9)).unwrap();
-    assert_eq!((copy.value(), copy.save_compatible()), (doc.value(), doc.save_compatible()));
+    let copy = Doc::load(&frozen("doc-6-later-types.bin", &doc.save_without_blocks()), id(9)).unwrap();
+    assert_eq!((copy.value(), copy.save_without_blocks()), (doc.value(), doc.save_without_blocks()));
     let delta = frozen("delta-later-types.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
-    assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
+    assert_eq!(taken_in(&delta).save_without_blocks(), doc.save_without_blocks());
 
     // Of a type that is to come a document says so, and stays as it was.
     let name = b"\x00\x04best";
@@ -442,11 +434,11 @@ fn documents_with_later_types() {
         delta[at] = later;
         let mut reader = Doc::new(id(8));
         reader.transact(0, |tx| tx.put("kept", 1));
-        let before = reader.save_compatible();
+        let before = reader.save_without_blocks();
         let refused = reader.apply(&Delta::from_bytes(&delta).unwrap()).unwrap_err();
         let later = DecodeError::Version { found: later.into(), known: 20 };
         assert_eq!(refused, ApplyError::Invalid(later));
-        assert_eq!(reader.save_compatible(), before);
+        assert_eq!(reader.save_without_blocks(), before);
     }
 }
 
@@ -459,7 +451,7 @@ fn documents_with_deletions_and_empty_containers() {
         r#"{"days":["Monday"],"empty":{},"map":{"list":[]},"note":"new","pair":[3,4],"plain":5,"text":""}"#;
     let (saved, delta) = (old("doc-6-deletions.bin"), old("delta-deletions.bin"));
     for doc in [Doc::load(&saved, id(9)).unwrap(), taken_in(&delta)] {
-        assert_eq!((doc.to_string(), doc.save_compatible()), (json.into(), saved.clone()));
+        assert_eq!((doc.to_string(), doc.save_without_blocks()), (json.into(), saved.clone()));
         assert_eq!(doc.delta_since(&VersionVector::new()).to_bytes(), delta);
     }
 }
@@ -468,18 +460,16 @@ fn documents_with_deletions_and_empty_containers() {
 fn documents() {
     let doc = doc();
     let json = doc.value().to_string();
-    let saved = frozen("doc-6.bin", &doc.save_compatible());
-    for saved in [&saved, &old("doc-4.bin"), &old("doc-2.bin")] {
-        let copy = Doc::load(saved, id(9)).unwrap();
-        assert_eq!((copy.value().to_string(), copy.save_compatible()), (json.clone(), doc.save_compatible()));
-    }
+    let saved = frozen("doc-6.bin", &doc.save_without_blocks());
+    let copy = Doc::load(&saved, id(9)).unwrap();
+    assert_eq!((copy.value().to_string(), copy.save_without_blocks()), (json.clone(), saved.clone()));
     assert_eq!(
         json,
         r#"{"colour":[{"$bytes":"0102"}],"note":"üße 👋!","on":true,"tags":[7],"title":null,"todo":[{"done":0.5,"what":"bread"},"milk"],"votes":-3}"#
     );
     let delta = doc.delta_since(&VersionVector::new());
     for delta in [frozen("delta-2.bin", &delta.to_bytes()), old("delta.bin")] {
-        assert_eq!(taken_in(&delta).save_compatible(), saved);
+        assert_eq!(taken_in(&delta).save_without_blocks(), saved);
     }
     let cursor = doc.cursor("/note", 2, Side::After).unwrap();
     let cursor = Cursor::from_bytes(&frozen("cursor.bin", &cursor.to_bytes())).unwrap();
@@ -494,7 +484,7 @@ fn documents_with_history() {
         doc.transact(4_000, |tx| tx.put("title", title));
         doc.version().clone()
     });
-    let loaded = Doc::load(&frozen("doc-9.bin", &doc.save_compatible()), id(9)).unwrap();
+    let loaded = Doc::load(&frozen("doc-9.bin", &doc.save_without_blocks()), id(9)).unwrap();
     let mut copy = loaded.at(&first).unwrap().fork(id(8));
     assert_eq!(copy.get("/title"), Some("first".into()));
     let delta = frozen("history-one-edit.bin", &doc.delta_since(&first).to_bytes());
@@ -518,7 +508,7 @@ fn every_frozen_document_reads_the_same_in_every_way() {
             _ => continue,
         };
         let shown = |doc: &Doc| format!("{doc:#} {:?} {:?}", doc.conflicts(), doc.to_delta("note"));
-        let mut by_file = Doc::load(&doc.save_compatible(), id(8)).unwrap();
+        let mut by_file = Doc::load(&doc.save_without_blocks(), id(8)).unwrap();
         let mut by_delta = taken_in(&doc.delta_since(&nothing).to_bytes());
         // In pieces, each to who has those before.
         let mut by_steps = Doc::new(id(7));
@@ -536,7 +526,7 @@ fn every_frozen_document_reads_the_same_in_every_way() {
                 tx.put("title", "more");
             });
         }
-        assert_eq!(by_file.save_compatible(), by_delta.save_compatible(), "{name}");
+        assert_eq!(by_file.save_without_blocks(), by_delta.save_without_blocks(), "{name}");
         assert_eq!(by_file.save_without_history(), by_steps.save_without_history(), "{name}");
         count += 1;
     }
@@ -562,15 +552,13 @@ fn texts_typed_at_one_place() {
     base.set_author(id(4));
     base.transact(0, |tx| tx.text("note").delete(0..2));
     whole.apply(&base.delta_since(whole.version())).unwrap();
-    for saved in [frozen("doc-6-place.bin", &whole.save_compatible()), old("doc-4-place.bin")] {
-        let copy = Doc::load(&saved, id(9)).unwrap();
-        assert_eq!(copy.text("note").unwrap().to_string(), "grüße👋👋👋world");
-        let nothing = VersionVector::new();
-        assert_eq!(
-            (copy.save_compatible(), copy.delta_since(&nothing)),
-            (whole.save_compatible(), whole.delta_since(&nothing))
-        );
-    }
+    let copy = Doc::load(&frozen("doc-6-place.bin", &whole.save_without_blocks()), id(9)).unwrap();
+    assert_eq!(copy.text("note").unwrap().to_string(), "grüße👋👋👋world");
+    let nothing = VersionVector::new();
+    assert_eq!(
+        (copy.save_without_blocks(), copy.delta_since(&nothing)),
+        (whole.save_without_blocks(), whole.delta_since(&nothing))
+    );
 }
 
 /// One that has forgotten its first half, and one that has forgotten all, in files and as deltas.
@@ -586,24 +574,17 @@ fn documents_that_have_forgotten() {
         tx.put("title", "new");
         tx.list("todo").move_to(0, 1);
     });
-    let all = Doc::load(&doc.save_shallow(), id(9)).unwrap().save_compatible();
+    let all = Doc::load(&doc.save_shallow(), id(9)).unwrap().save_without_blocks();
     let value = doc.value();
     doc.collect_garbage(&cut);
-    for saved in [frozen("doc-7.bin", &doc.save_compatible()), old("doc-5.bin"), old("doc-3.bin")] {
-        let (copy, mut late) = (Doc::load(&saved, id(9)).unwrap(), late.clone());
-        assert_eq!((copy.value(), copy.gc_horizon()), (value.clone(), &cut));
-        late.apply(&copy.delta_since(late.version())).unwrap();
-        assert_eq!(late.value(), value);
-    }
-    for saved in [frozen("doc-7-all.bin", &all), old("doc-5-all.bin"), old("doc-3-all.bin")] {
-        let copy = Doc::load(&saved, id(9)).unwrap();
-        assert_eq!((copy.value(), copy.gc_horizon()), (value.clone(), doc.version()));
-    }
-    let delta = doc.delta_since(&VersionVector::new());
-    let olds = [old("delta-whole-forgot-2.bin"), old("delta-whole-forgot.bin")];
-    for delta in [frozen("delta-whole-forgot-3.bin", &delta.to_bytes())].into_iter().chain(olds) {
-        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
-    }
+    let copy = Doc::load(&frozen("doc-7.bin", &doc.save_without_blocks()), id(9)).unwrap();
+    assert_eq!((copy.value(), copy.gc_horizon()), (value.clone(), &cut));
+    late.apply(&copy.delta_since(late.version())).unwrap();
+    assert_eq!(late.value(), value);
+    let copy = Doc::load(&frozen("doc-7-all.bin", &all), id(9)).unwrap();
+    assert_eq!((copy.value(), copy.gc_horizon()), (value, doc.version()));
+    let delta = frozen("delta-whole-forgot-3.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
+    assert_eq!(taken_in(&delta).save_without_blocks(), doc.save_without_blocks());
 }
 
 /// Deleted characters of which most are dropped, one is kept for a mark, and some have not expired yet.
@@ -619,14 +600,14 @@ fn documents_in_which_characters_have_expired() {
     doc.collect_garbage(&doc.version().clone());
     doc.transact(2_000, |tx| tx.text("note").delete(0..2));
     doc.collect_garbage(&doc.version().clone());
-    let copy = Doc::load(&frozen("doc-8.bin", &doc.save_compatible()), id(9)).unwrap();
+    let copy = Doc::load(&frozen("doc-8.bin", &doc.save_without_blocks()), id(9)).unwrap();
     assert_eq!(copy.text("note").unwrap().to_string(), "üße world");
     assert_eq!(
-        (copy.to_delta("note"), copy.save_compatible()),
-        (doc.to_delta("note"), doc.save_compatible())
+        (copy.to_delta("note"), copy.save_without_blocks()),
+        (doc.to_delta("note"), doc.save_without_blocks())
     );
     let delta = frozen("delta-whole-expired.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
-    assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
+    assert_eq!(taken_in(&delta).save_without_blocks(), doc.save_without_blocks());
 }
 
 #[test]
@@ -639,7 +620,7 @@ fn files_of_pieces() {
     for file in [frozen("pieces-1-2.bin", &file), old("pieces-1.bin")] {
         let loaded = Doc::load_incremental(&file, id(9)).unwrap();
         assert_eq!((loaded.pieces, loaded.torn), (2, 0));
-        assert_eq!(loaded.doc.save_compatible(), doc.save_compatible());
+        assert_eq!(loaded.doc.save_without_blocks(), doc.save_without_blocks());
     }
 }
 
@@ -648,12 +629,38 @@ fn whole_documents_as_deltas() {
     let mut doc = doc();
     doc.transact(3_000, |tx| tx.text("note").insert(3, &"grüße ".repeat(50)));
     let delta = doc.delta_since(&VersionVector::new());
-    // The second was deflated by a library that another crate chose.
     let written = frozen("delta-whole-4.bin", &delta.to_bytes());
-    let old = ["delta-whole-3.bin", "delta-whole-2.bin", "delta-whole.bin"].map(old);
-    for delta in std::iter::once(written).chain(old) {
-        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
+    assert_eq!(taken_in(&written).save_without_blocks(), doc.save_without_blocks());
+}
+
+/// Only builds from before the first release had these formats.
+#[test]
+fn unreleased_formats_are_refused_with_their_number() {
+    let unreleased = |found: u8| DecodeError::Unreleased { found: found.into() };
+    let with_format = |name, format| {
+        let file = old(name);
+        seal(file.first_chunk().unwrap(), format, &file[5..file.len() - 4])
+    };
+    for (format, snapshot_flags) in [(2, 4), (3, 12), (4, 20), (5, 28)] {
+        let error = Doc::load(&with_format("doc-6.bin", format), id(9)).unwrap_err();
+        assert_eq!(error, ApplyError::Invalid(unreleased(format)));
+        assert!(
+            error.to_string().contains(&format!("format {format} is older than release 0.1.0")),
+            "{error}"
+        );
+
+        let mut snapshot = Delta::from_bytes(&old("delta-whole-4.bin")).unwrap();
+        snapshot.body[0] = snapshot_flags;
+        assert_eq!(Doc::new(id(9)).apply(&snapshot).unwrap_err(), error);
     }
+    assert_eq!(Replica::<All>::load(&with_format("replica-2.bin", 1), id(3)).unwrap_err(), unreleased(1));
+    let change = [&[2][..], &old("change.bin")].concat();
+    assert_eq!(Change::<All>::from_bytes(&change), Err(unreleased(2)));
+
+    // A damaged format number is not taken for an old one.
+    let mut damaged = old("doc-6.bin");
+    damaged[4] = 4;
+    assert_eq!(Doc::load(&damaged, id(9)).unwrap_err(), ApplyError::Invalid(DecodeError::Checksum));
 }
 
 /// What repeats nowhere is a few bits for each byte.
@@ -668,9 +675,7 @@ fn texts_of_few_letters() {
     doc.transact(1_000, |tx| tx.text("note").insert(0, &letters.collect::<String>()));
     let written = frozen("delta-whole-codes.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
     assert!((400..500).contains(&written.len()), "{}", written.len());
-    for delta in [written, old("delta-whole-letters.bin")] {
-        assert_eq!(taken_in(&delta).save_compatible(), doc.save_compatible());
-    }
+    assert_eq!(taken_in(&written).save_without_blocks(), doc.save_without_blocks());
 }
 
 #[derive(Crdt, Clone, Default, PartialEq, Debug)]
@@ -733,17 +738,13 @@ fn types() {
     let (mut a, mut b) = (Replica::<All>::new(id(1)), Replica::<All>::new(id(2)));
     let change = a.edit(1_000, |all, cx| fill(all, 1, cx));
     b.apply(&from_bytes::<Change<All>>(&frozen("change.bin", &to_bytes(&change))).unwrap());
-    for bytes in [frozen("change-3.bin", &change.to_bytes()), old("change-2.bin")] {
-        assert_eq!(Change::from_bytes(&bytes).unwrap(), change);
-    }
+    assert_eq!(Change::from_bytes(&frozen("change-3.bin", &change.to_bytes())).unwrap(), change);
     b.edit(2_000, |all, cx| fill(all, 2, cx));
     a.edit(2_000, |all, cx| fill(all, 3, cx));
     a.apply(&b.delta_since(a.seen().version()));
-    for saved in [frozen("replica-2.bin", &a.save()), old("replica-1.bin")] {
-        let copy = Replica::<All>::load(&saved, id(3)).unwrap();
-        assert_eq!(copy.value(), a.value());
-        assert_eq!(copy.save(), a.save());
-    }
+    let copy = Replica::<All>::load(&frozen("replica-2.bin", &a.save()), id(3)).unwrap();
+    assert_eq!(copy.value(), a.value());
+    assert_eq!(copy.save(), a.save());
 }
 
 #[test]
@@ -886,40 +887,38 @@ fn frames_of_every_kind() {
     assert_eq!(crdt::testkit::frames(&[99, 2, 1, 2, 10, 1, 3]), [[10, 1, 3]]);
 }
 
-/// The first message on a link is one frame, the greeting; one that was frozen is answered by what follows a greeting.
+/// The first message on a link is one frame, the greeting. The current one is answered, and those that lack a required
+/// feature are refused.
 #[test]
 fn greetings() {
     let node = |n: u128| Node::<AnyDoc>::new(Config::new(id(n), "grüße", Role::Daemon), 1);
     let link = LinkId(1);
-    let mut a = node(1);
-    a.handle(0, Input::LinkUp { link, dialed: true });
-    let now = frozen("greeting-9.bin", &a.poll_transmit(0, link).unwrap());
-    // Who greets as before does not know that names can begin anew.
-    for (hello, renames) in [
-        (old("greeting-1.bin"), false),
-        (old("greeting-2.bin"), true),
-        (old("greeting-3.bin"), true),
-        (old("greeting-4.bin"), true),
-        (old("greeting-5.bin"), true),
-        (old("greeting-6.bin"), true),
-        (old("greeting-7.bin"), true),
-        (old("greeting-8.bin"), true),
-        (now, true),
-    ] {
+    let greeted = |hello: Vec<u8>| {
         assert_eq!(crdt::testkit::frames(&hello), std::slice::from_ref(&hello));
         let mut b = node(2);
         b.name_at_once(1);
         b.handle(0, Input::LinkUp { link, dialed: false });
         b.handle(0, Input::Frame { link, bytes: hello });
         let outputs: Vec<_> = std::iter::from_fn(|| b.poll_output()).collect();
-        assert!(outputs.iter().any(|output| matches!(output, Output::Hello { .. })), "{outputs:?}");
-        assert!(!outputs.iter().any(|output| matches!(output, Output::Close { .. })), "{outputs:?}");
-        for doc in ["a", "b", "c"] {
-            b.open(&doc.parse().unwrap(), Kind::DOC).unwrap();
-        }
-        let said: Vec<u8> = std::iter::from_fn(|| b.poll_transmit(0, link)).flatten().collect();
-        let kinds: Vec<u8> = crdt::testkit::frames(&said).iter().map(|frame| frame[0]).collect();
-        assert_eq!(kinds.iter().filter(|kind| **kind == 5).count(), 3, "{kinds:?}"); // of which versions it has
-        assert_eq!(kinds.contains(&20), renames, "{kinds:?}");
+        (b, outputs)
+    };
+    for number in 1..=8 {
+        let (_, outputs) = greeted(old(&format!("greeting-{number}.bin")));
+        let names_release =
+            |output: &Output| matches!(output, Output::Close { reason, .. } if reason.contains("0.6.0"));
+        assert!(outputs.iter().any(names_release), "{outputs:?}");
     }
+
+    let mut a = node(1);
+    a.handle(0, Input::LinkUp { link, dialed: true });
+    let (mut b, outputs) = greeted(frozen("greeting-9.bin", &a.poll_transmit(0, link).unwrap()));
+    assert!(outputs.iter().any(|output| matches!(output, Output::Hello { .. })), "{outputs:?}");
+    assert!(!outputs.iter().any(|output| matches!(output, Output::Close { .. })), "{outputs:?}");
+    for doc in ["a", "b", "c"] {
+        b.open(&doc.parse().unwrap(), Kind::DOC).unwrap();
+    }
+    let said: Vec<u8> = std::iter::from_fn(|| b.poll_transmit(0, link)).flatten().collect();
+    let kinds: Vec<u8> = crdt::testkit::frames(&said).iter().map(|frame| frame[0]).collect();
+    assert_eq!(kinds.iter().filter(|kind| **kind == 5).count(), 3, "{kinds:?}"); // of which versions it has
+    assert!(kinds.contains(&20), "{kinds:?}"); // names begin anew
 }

@@ -74,9 +74,12 @@ fn compact_files_have_their_history() {
         assert_eq!(to_json(doc.at(&first).unwrap().value()), first_content());
         assert_eq!(to_json(doc.at(&second).unwrap().value()), later_content("second", "Bob"));
     }
-    let compatible = Doc::load(COMPATIBLE, id(9)).unwrap().save_compatible();
+    let compatible = Doc::load(COMPATIBLE, id(9)).unwrap().save_without_blocks();
     for doc in load(QUICK) {
-        assert!(doc.save_compatible() == compatible, "the file differs from its twin in an earlier format");
+        assert!(
+            doc.save_without_blocks() == compatible,
+            "the file differs from its twin in an earlier format"
+        );
     }
 }
 

@@ -19,6 +19,7 @@ fn every_error_says_what_became_of_the_state() {
         DecodeError::Trailing { left: 1 },
         DecodeError::Checksum,
         DecodeError::Version { found: 9, known: 2 },
+        DecodeError::Unreleased { found: 1 },
     ];
     let apply = [
         ApplyError::Missing,

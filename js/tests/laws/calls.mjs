@@ -7,7 +7,6 @@ import { FIELDS, isCollection, isUnion, typeAt, VARIANTS } from './schema.mjs'
 export const FORMS = {
   file: (doc, id) => Doc.load(doc.save(), { id }),
   quick: (doc, id) => Doc.load(doc.saveQuickly(), { id }),
-  compatible: (doc, id) => Doc.load(doc.saveCompatible(), { id }),
   fork: (doc, id) => doc.fork({ id }),
   delta(doc, id) {
     const loaded = new Doc({ id })

@@ -242,11 +242,6 @@ impl RawDoc {
         Ok(self.settled()?.save_quickly())
     }
 
-    #[wasm_bindgen(js_name = saveCompatible)]
-    pub fn save_compatible(&self) -> Result<Vec<u8>> {
-        Ok(self.settled()?.save_compatible())
-    }
-
     /// Frees the content, and returns it as bytes for `reload`. Undo steps are not saved, so a document that has an undo
     /// manager stays.
     pub fn unload(&mut self) -> Option<Vec<u8>> {

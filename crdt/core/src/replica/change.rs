@@ -8,14 +8,14 @@ use super::check_effects;
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, DuplicateCheck, Encode, Layout, Reader, Writer, read_body, read_compact, stand_alone,
+    Decode, DecodeError, DuplicateCheck, Encode, Layout, Reader, Writer, read_body, stand_alone,
 };
 use crate::dots::{Changes, DotStore, Entries, RemovalLog};
 use crate::hlc::Hlc;
 use crate::id::Dot;
 
-/// The header of a change in the compact encoding, which is read but no longer written.
-const COMPACT: u8 = 2;
+/// The header of a format from before the first release.
+const UNRELEASED: u64 = 2;
 /// The two lowest header bits of a change that uses short timestamps.
 const SHORT: u64 = 3;
 
@@ -117,7 +117,6 @@ impl<T: DotStore> Change<T> {
     {
         let mut r = Reader::new(bytes, &[]);
         match r.u64()? {
-            found if found == u64::from(COMPACT) => read_compact(&bytes[1..], layout, Self::decode),
             head if head & 3 == SHORT => {
                 let flags = head >> 2 & 7;
                 read_body(
@@ -127,6 +126,7 @@ impl<T: DotStore> Change<T> {
                     |r| Self::decode_short(flags, r),
                 )
             }
+            found @ UNRELEASED => Err(DecodeError::Unreleased { found }),
             found if found > SHORT => Err(DecodeError::Version { found, known: SHORT }),
             _ => Err(r.invalid("unknown change format")),
         }
@@ -135,7 +135,6 @@ impl<T: DotStore> Change<T> {
     /// Reads the start of an encoded change, which tells how many replica ids follow.
     pub(crate) fn count_replicas(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
         match r.u64()? {
-            found if found == u64::from(COMPACT) => r.u64(),
             head if head & 3 == SHORT => Ok(head >> 5),
             _ => Err(r.invalid("unknown change format")),
         }

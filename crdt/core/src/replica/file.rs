@@ -16,9 +16,7 @@ use crate::hlc::Hlc;
 use crate::id::ReplicaId;
 
 const MAGIC: &[u8; 4] = b"CRDR";
-/// The first format, which is read but no longer written.
-const PLAIN: u8 = 1;
-/// The same fields in the compact encoding.
+/// The fields of a [`State`] in the compact encoding.
 const COMPACT: u8 = 2;
 /// A description of the type, and then the same fields.
 const DESCRIBED: u8 = 3;
@@ -109,11 +107,11 @@ impl<T: DotStore> Replica<T> {
     where
         T: Encode + Decode,
     {
-        let (format, content) = unseal(MAGIC, PLAIN..=DESCRIBED, bytes)?;
+        let (format, content) = unseal(MAGIC, COMPACT..=DESCRIBED, bytes)?;
         let replica = if format == DESCRIBED {
             read_described(&TypeName::describe(T::write_type_name), content, Self::decode_state)?
         } else {
-            Self::read_content(format, content, &Layout::Positional)?.value
+            read_compact(content, &Layout::Positional, Self::decode_state)?
         };
         Ok(Replica { author, ..replica })
     }
@@ -166,21 +164,11 @@ impl<T: DotStore> Replica<T> {
     where
         T: Decode,
     {
-        let (format, content) =
-            if *layout == Layout::Framed { (PLAIN, bytes) } else { unseal(MAGIC, PLAIN..=COMPACT, bytes)? };
-        Self::read_content(format, content, layout)
-    }
-
-    /// Reads the content of a file that does not describe its type.
-    fn read_content(format: u8, content: &[u8], layout: &Layout) -> Result<Decoded<Self>, DecodeError>
-    where
-        T: Decode,
-    {
-        if format == PLAIN {
-            read_in(content, layout, Self::decode_state)
-        } else {
-            read_compact(content, layout, Self::decode_state).map(Decoded::whole)
+        if *layout == Layout::Framed {
+            return read_in(bytes, layout, Self::decode_state);
         }
+        let (_, content) = unseal(MAGIC, COMPACT..=COMPACT, bytes)?;
+        read_compact(content, layout, Self::decode_state).map(Decoded::whole)
     }
 }
 

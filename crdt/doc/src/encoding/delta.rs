@@ -35,7 +35,8 @@ pub(crate) const SNAPSHOT: u8 = 4;
 pub(crate) const SHALLOW: u8 = 8;
 /// The state uses the compact encoding. A delta sets this flag too, and then also has short timestamps.
 pub(crate) const BRIEF: u8 = 16;
-/// Text histories use the compact encoding for ids, and store the character order as runs.
+/// Text histories use the compact encoding for ids, and store the character order as runs. Every snapshot has this flag
+/// and the previous one.
 pub(crate) const SHORT: u8 = 32;
 /// The snapshot's texts hold expired tombstones.
 pub(crate) const EXPIRED: u8 = 64;

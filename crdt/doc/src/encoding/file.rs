@@ -13,21 +13,14 @@ use crdt_core::internal::unseal;
 use crdt_core::{ApplyError, ReplicaId, Span};
 
 use super::indexed::{self, Flags, Indexed};
-use super::sections::{Form, decode_sections, encode_sections};
+use super::sections::{decode_sections, encode_sections};
 use crate::compress::Compressed;
 use crate::compress::damage::Damaged;
 use crate::compress::file_block::SaveMode;
 use crate::state::State;
 
 const MAGIC: &[u8; 4] = b"CRDT";
-/// Older formats, still read, whose state does not use the compact encoding.
-const PLAIN: u8 = 2;
-const PLAIN_SHALLOW: u8 = 3;
-/// An older format, still read, whose text histories do not use the compact encoding for ids.
-const PLAIN_NAMES: u8 = 4;
-/// An older shallow format, still read, which lists the characters of a text in text order instead of as
-/// runs.
-const PIECES: u8 = 5;
+/// The format of a document with all its events. No release has written an earlier one.
 const FORMAT: u8 = 6;
 /// The format of a shallow document.
 const SHALLOW: u8 = 7;
@@ -35,7 +28,7 @@ const SHALLOW: u8 = 7;
 const EXPIRED: u8 = 8;
 /// The format of an indexed document. Format 9 has a kept history.
 const INDEXED: u8 = 10;
-/// The same for a document with moves, so that earlier readers report a later version and not an unknown flag.
+/// The same for a document with moves.
 const INDEXED_WITH_MOVES: u8 = 11;
 /// An indexed document whose past is apart from its present.
 const COMPACT: u8 = 12;
@@ -64,7 +57,7 @@ fn indexed_format(flags: Flags) -> u8 {
     }
 }
 
-/// Encodes a file without a kept history, in the formats that every release reads.
+/// Encodes a file without blocks and without a kept history.
 pub(crate) fn encode_unindexed(state: &State) -> Vec<u8> {
     let (events, shallow, mut w) = (state.graph().remembered(), !state.forgotten().is_empty(), Writer::new());
     write_version(&events, shallow, &mut w);
@@ -105,7 +98,7 @@ pub(crate) fn decode_file(
     author: ReplicaId,
     decoding: Decoding,
 ) -> Result<Indexed, ApplyError> {
-    let (format, content) = unseal(MAGIC, PLAIN..=COMPACT, bytes)?;
+    let (format, content) = unseal(MAGIC, FORMAT..=COMPACT, bytes)?;
     let mut r = Reader::new(content, &[]);
     if format >= INDEXED {
         let flags = Flags::read(&mut r)?;
@@ -122,13 +115,20 @@ pub(crate) fn decode_file(
         state.check().map_err(|Damaged(error)| error)?;
         return Ok(Indexed { history, ..decode_file(&unindexed, author, decoding)? });
     }
-    let form = Form {
-        shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW | EXPIRED),
-        brief: format >= PLAIN_NAMES,
-        short: format >= FORMAT,
+    let events = read_version(&mut r, matches!(format, SHALLOW | EXPIRED))?;
+    Ok(Indexed { state: decode_sections(author, events, &mut r)?, history: None })
+}
+
+/// Whether a file has blocks that unpack to more than [`Decoding::Whole`] accepts.
+pub(crate) fn exceeds_ratio(file: &[u8]) -> bool {
+    let check = || {
+        let (_, content) = unseal(MAGIC, INDEXED..=COMPACT, file)?;
+        let mut r = Reader::new(content, &[]);
+        let flags = Flags::read(&mut r)?;
+        let events = read_version(&mut r, flags.is_shallow())?;
+        indexed::check_ratio(flags, &events, &r)
     };
-    let events = read_version(&mut r, form.shallow)?;
-    Ok(Indexed { state: decode_sections(author, events, &mut r, form)?, history: None })
+    matches!(check(), Err(DecodeError::Limit { .. }))
 }
 
 /// Reads each replica's id and the span of its events that are not garbage-collected.

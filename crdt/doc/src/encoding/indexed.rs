@@ -33,7 +33,8 @@ use crate::text::{Saving, small};
 
 /// A document with fewer events loads and saves quickly without an index.
 const MIN_EVENTS: u64 = small(1024, 8) as u64;
-/// A document with fewer events has little past, so `save` keeps it in a format that more releases read.
+/// With fewer events, the past is quick to decode, and keeping it apart would make the file of a typed text 15 to 40 %
+/// larger.
 const MIN_AGED_EVENTS: u64 = 16_384;
 
 /// Says which optional parts the content has.
@@ -227,17 +228,21 @@ pub(super) fn decode(
     Ok(Indexed { state, history })
 }
 
-/// Like [`decode`], for a caller that will decode all blocks. Together they may be compressed no more than a single section.
+/// Like [`decode`], for a caller that will decode all blocks, so that their size must be limited.
 pub(super) fn decode_bounded(
     author: ReplicaId,
     flags: Flags,
     events: Vec<Span>,
     r: &mut Reader<'_>,
 ) -> Result<Indexed, ApplyError> {
-    if !is_ratio_allowed(r.remaining(), unpacked_len(flags, &events, r.clone())?) {
-        return Err(r.limit("compression ratio of the blocks").into());
-    }
+    check_ratio(flags, &events, r)?;
     decode(author, flags, events, r)
+}
+
+/// Checks that the blocks together are compressed no more than a single section may be. `r` is after the version.
+pub(super) fn check_ratio(flags: Flags, events: &[Span], r: &Reader<'_>) -> Result<(), DecodeError> {
+    let is_allowed = is_ratio_allowed(r.remaining(), unpacked_len(flags, events, r.clone())?);
+    if is_allowed { Ok(()) } else { Err(r.limit("compression ratio of the blocks")) }
 }
 
 fn read_marked(r: &mut BlockReader<'_>) -> Result<Indexes, DecodeError> {

@@ -30,17 +30,6 @@ use crate::state::nodes::Nodes;
 use crate::state::path::Path;
 use crate::text::{Text, TextSource};
 
-/// The encoding options that a format number or a snapshot's flags select.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Form {
-    /// Part of the history has been garbage-collected.
-    pub(crate) shallow: bool,
-    /// The state uses the compact encoding.
-    pub(crate) brief: bool,
-    /// Text histories use the compact encoding for ids, and store the character order as runs.
-    pub(crate) short: bool,
-}
-
 /// Encodes the sections that follow the version. `pack` compresses the state.
 pub(super) fn encode_sections(
     state: &State,
@@ -86,7 +75,6 @@ pub(super) fn decode_sections(
     author: ReplicaId,
     events: Vec<Span>,
     r: &mut Reader<'_>,
-    form: Form,
 ) -> Result<State, ApplyError> {
     let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
     let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
@@ -96,15 +84,14 @@ pub(super) fn decode_sections(
     let horizon = read_horizon(&events, &graph)?;
     let damage = Damage::none(version.clone());
     let order = Arc::new(StoredGraph::new(events, graph, damage.clone()));
-    let s = Reader::new(&state, &replicas);
-    let mut s = if form.brief { s.in_compact() } else { s };
+    let mut s = Reader::new(&state, &replicas).in_compact();
     let heads = decode_dots(&mut s)?;
     let delta = match s.u8()? {
         0 => StateDelta::default(),
         1 => s.with_duplicate_check(DuplicateCheck::Whole, decode_state)?,
         _ => return Err(s.invalid("unknown flag in the document state").into()),
     };
-    let source = Arc::new(TextSource::new(Arc::clone(&order), form.short));
+    let source = Arc::new(TextSource::new(Arc::clone(&order)));
     let count = s.count(2)?;
     // The history of a text takes at least four bytes.
     let mut texts: Vec<(Path, Text)> = Vec::with_capacity(count.min(r.remaining() / 4));

@@ -4,12 +4,12 @@
 //! A snapshot has the same sections as a saved file, so applying it is as fast as loading: the content can be
 //! read at once, and the history is decoded when first needed.
 
-use crdt_core::codec::Reader;
+use crdt_core::codec::{DecodeError, Reader};
 use crdt_core::{ApplyError, Delta, ReplicaId, Span};
 
 use super::delta::{BRIEF, EXPIRED, SHALLOW, SHORT, SNAPSHOT};
 use super::file::{check_forgotten, read_forgotten};
-use super::sections::{Form, decode_sections, encode_sections};
+use super::sections::{decode_sections, encode_sections};
 use crate::compress::Compressed;
 use crate::state::State;
 
@@ -55,16 +55,21 @@ pub(crate) fn decode_snapshot(delta: &Delta) -> Result<State, ApplyError> {
     let mut r = Reader::new(&delta.body, &[]);
     let flags = r.u8()?;
     let has = |flag| flags & flag != 0;
-    let form = Form { shallow: has(SHALLOW), brief: has(BRIEF), short: has(SHORT) };
+    let is_shallow = has(SHALLOW);
+    if !has(BRIEF) || !has(SHORT) {
+        // Without these flags, it has the sections of a file of format 2 to 5.
+        let found = 2 + 2 * u64::from(has(BRIEF)) + u64::from(is_shallow);
+        return Err(DecodeError::Unreleased { found }.into());
+    }
     if !delta.others.is_empty() || delta.spans.iter().any(|span| span.after > 0) {
         return Err(r.invalid("the snapshot does not contain the complete document").into());
     }
     let mut events = delta.spans.clone();
-    if form.shallow {
+    if is_shallow {
         for span in &mut events {
             span.after = read_forgotten(&mut r, span)?;
         }
     }
-    check_forgotten(&events, &r, form.shallow)?;
-    decode_sections(ReplicaId::MIN, events, &mut r, form)
+    check_forgotten(&events, &r, is_shallow)?;
+    decode_sections(ReplicaId::MIN, events, &mut r)
 }

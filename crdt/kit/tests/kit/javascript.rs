@@ -86,7 +86,7 @@ fn a_derived_schema_writes_the_bytes_of_a_schema_in_typescript() {
         board.colour().offer("red");
         board.icon().set(vec![1_u8]);
     });
-    assert_listed("board", &doc.save_compatible());
+    assert_listed("board", &doc.save_without_blocks());
 }
 
 #[test]

@@ -111,8 +111,7 @@ pub fn kind_for(name: &DocId) -> Kind {
 #[cfg_attr(not(feature = "gateways"), allow(unused_variables))]
 pub fn encode(doc: &mut AnyDoc, keep_deleted: bool) -> Result<Vec<u8>, NativeError> {
     match doc {
-        // The reader may be a program of an earlier release.
-        AnyDoc::Doc(doc) => Ok(doc.save_compatible()),
+        AnyDoc::Doc(doc) => Ok(doc.save_for_import()),
         AnyDoc::Typed(doc) => Ok(doc.delta_since(&VersionVector::new()).to_bytes()),
         #[cfg(feature = "gateways")]
         AnyDoc::Yjs(doc) => Ok(doc.export(keep_deleted)),

@@ -187,6 +187,7 @@ impl Doc {
 
     /// Returns the delta that [`delta_since`](Replicated::delta_since) would if the document did not
     /// [keep its history](Self::keep_history). If the receiver keeps one, the whole delta is a single step of it.
+    #[doc(hidden)]
     pub fn delta_without_history(&self, since: &VersionVector) -> Delta {
         self.delta_or_snapshot(since, self.version())
     }

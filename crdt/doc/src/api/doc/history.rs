@@ -47,11 +47,6 @@ impl Doc {
     /// delta. A replica that applies such a delta keeps the history too from then on, including that of its own
     /// edits. This cannot be turned off, but old history can be [trimmed](Self::trim_history).
     ///
-    /// Releases of this crate that do not replicate history refuse such files and deltas. The sync protocol leaves
-    /// the history out for them. If you hand them bytes yourself, use
-    /// [`save_without_history`](Self::save_without_history) and
-    /// [`delta_without_history`](Self::delta_without_history).
-    ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
     /// let mut doc = Doc::new(ReplicaId::from_u128(1));

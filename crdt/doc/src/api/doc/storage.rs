@@ -6,7 +6,7 @@ use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 use super::Doc;
 use crate::compress::damage::Damaged;
 use crate::compress::file_block::SaveMode;
-use crate::encoding::file::{Decoding, decode_file, encode_indexed, encode_unindexed};
+use crate::encoding::file::{Decoding, decode_file, encode_indexed, encode_unindexed, exceeds_ratio};
 use crate::encoding::history::{is_file_with_history, seal_with_history, unseal_with_history};
 use crate::encoding::incremental::{encode_increment, read_increment};
 use crate::encoding::indexed::{Indexed, canonical_mode, is_large, is_worthwhile};
@@ -39,8 +39,7 @@ impl Doc {
     /// which is saved in the order in which it arrived.
     ///
     /// A document with more than 1,023 events is saved in blocks, unless it is a single text without a kept
-    /// history. Blocks that have not changed since they were loaded or saved are copied. Earlier releases may be unable
-    /// to read such a file, and need [`save_compatible`](Self::save_compatible).
+    /// history. Blocks that have not changed since they were loaded or saved are copied.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -54,7 +53,7 @@ impl Doc {
         if self.gains_from_blocks() {
             self.save_in_blocks(canonical_mode(&self.state))
         } else {
-            self.save_compatible()
+            self.save_without_blocks()
         }
     }
 
@@ -71,27 +70,39 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn save_quickly(&self) -> Vec<u8> {
-        if self.gains_from_compact() { self.save_in_blocks(SaveMode::Quick) } else { self.save_compatible() }
+        if self.gains_from_compact() {
+            self.save_in_blocks(SaveMode::Quick)
+        } else {
+            self.save_without_blocks()
+        }
     }
 
     fn save_in_blocks(&self, mode: SaveMode) -> Vec<u8> {
         encode_indexed(&self.state, self.history.as_deref().map(History::save).as_deref(), mode)
     }
 
-    /// Like [`save`](Self::save), but never in blocks, so that earlier releases can read the result. Those that
-    /// cannot keep a history need [`save_without_history`](Self::save_without_history).
+    /// Like [`save`](Self::save), for a file that [`load_untrusted`](Self::load_untrusted) must accept. That limits what
+    /// the blocks of a file unpack to, so a huge and repetitive document is saved without them.
+    #[doc(hidden)]
+    pub fn save_for_import(&self) -> Vec<u8> {
+        let file = self.save();
+        if exceeds_ratio(&file) { self.save_without_blocks() } else { file }
+    }
+
+    /// Saves in the format of a small document, whatever the size.
     ///
     /// The exception is a [damaged](Self::damage) document or history, because only blocks can record that.
-    pub fn save_compatible(&self) -> Vec<u8> {
+    #[doc(hidden)]
+    pub fn save_without_blocks(&self) -> Vec<u8> {
         let Some(history) = &self.history else { return self.save_without_history() };
         let whole = history.attach_to(encode_snapshot(&self.state), &VersionVector::new());
         let is_intact = self.state.check().is_ok() && history.check().is_ok();
         if is_intact { seal_with_history(&whole) } else { self.save_in_blocks(SaveMode::Indexed) }
     }
 
-    /// Serializes the document as [`save_compatible`](Self::save_compatible) would if it did not [keep its history](Self::keep_history).
-    /// Unlike the result of [`save_shallow`](Self::save_shallow), this one merges with every replica, and contains
-    /// deleted text.
+    /// Like [`save_without_blocks`](Self::save_without_blocks), as if the document did not
+    /// [keep its history](Self::keep_history).
+    #[doc(hidden)]
     pub fn save_without_history(&self) -> Vec<u8> {
         let file = encode_unindexed(&self.state);
         if self.state.check().is_ok() { file } else { encode_indexed(&self.state, None, SaveMode::Indexed) }

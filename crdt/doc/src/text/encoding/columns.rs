@@ -219,11 +219,9 @@ pub(in crate::text) fn decode_appended(
     (left == 0 && events.end().is_ok()).then(|| Appended::new(visible, ids))
 }
 
-/// Reads what [`encode`] wrote: replays the operations and the later `segments`, and then fills in the text. Names are
-/// in the brief form, except in old files.
+/// Reads what [`encode`] wrote: replays the operations and the later `segments`, and then fills in the text.
 pub(in crate::text) fn decode(
     bytes: &[u8],
-    compact_ids: bool,
     visible: &str,
     deleted: &str,
     segments: &[Segment],
@@ -232,7 +230,7 @@ pub(in crate::text) fn decode(
 ) -> Result<Core, DecodeError> {
     let Stored { flags, events, places, ids } = Stored::read(bytes, linear_order)?;
     let [places, ids] = [places, ids].map(|bytes| Reader::new(bytes, replicas));
-    let ids = if compact_ids { ids.in_compact() } else { ids };
+    let ids = ids.in_compact();
     let visible_chars = Extent::of(visible).chars();
     let deleted_later: usize = segments.iter().map(|segment| Extent::of(segment.deleted()).chars()).sum();
     let chars = visible_chars + Extent::of(deleted).chars() + deleted_later;

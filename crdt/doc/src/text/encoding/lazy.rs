@@ -33,8 +33,6 @@ pub(crate) struct TextSource {
     events: Events,
     replicas: Vec<ReplicaId>,
     is_shallow: bool,
-    /// Whether the operations use the compact encoding for ids, and the character order is stored as runs.
-    short: bool,
     damage: Damage,
 }
 
@@ -48,13 +46,12 @@ enum Events {
 }
 
 impl TextSource {
-    pub(crate) fn new(graph: Arc<StoredGraph>, short: bool) -> TextSource {
+    pub(crate) fn new(graph: Arc<StoredGraph>) -> TextSource {
         TextSource {
             replicas: graph.replicas(),
             is_shallow: graph.is_cut(),
             damage: graph.damage().clone(),
             events: Events::File(graph),
-            short,
         }
     }
 
@@ -64,7 +61,7 @@ impl TextSource {
         is_shallow: bool,
         damage: &Damage,
     ) -> TextSource {
-        TextSource { events: Events::Turns(turns), replicas, is_shallow, short: true, damage: damage.clone() }
+        TextSource { events: Events::Turns(turns), replicas, is_shallow, damage: damage.clone() }
     }
 
     /// In a shallow file, the events above the horizon, by replica.
@@ -112,10 +109,9 @@ impl TextSource {
         segments: &[Segment],
         visible: &str,
     ) -> Result<Text, DecodeError> {
-        let TextSource { replicas, is_shallow, short, .. } = self;
+        let TextSource { replicas, is_shallow, .. } = self;
         if *is_shallow {
-            return history::decode(first, *short, second, visible, self.remembered(), replicas)
-                .map(Text::of_core);
+            return history::decode(first, second, visible, self.remembered(), replicas).map(Text::of_core);
         }
         let order = &*self.linear_order();
         if second.is_empty()
@@ -124,7 +120,7 @@ impl TextSource {
         {
             return Ok(Text(Representation::Appended(Box::new(appended))));
         }
-        columns::decode(first, *short, visible, utf8(second)?, segments, order, replicas).map(Text::of_core)
+        columns::decode(first, visible, utf8(second)?, segments, order, replicas).map(Text::of_core)
     }
 }
 
@@ -244,7 +240,7 @@ impl LazyText {
     pub(in crate::text) fn history_among(&self, events: &[Span]) -> Option<[Compressed; 2]> {
         let Undecoded::Sections(sections, source) = &self.history else { return None };
         // Comparing more events for each text could take longer than encoding it.
-        let is_worthwhile = source.short && events.len() <= sections.len();
+        let is_worthwhile = events.len() <= sections.len();
         if !matches!(&source.events, Events::File(graph) if is_worthwhile && graph.events() == events) {
             return None;
         }

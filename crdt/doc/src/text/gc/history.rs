@@ -178,11 +178,6 @@ pub(in crate::text) struct Piece {
 /// The longest piece: as long as a run may be.
 pub(in crate::text) const MAX_PIECE: u64 = (1 << 30) - 1;
 
-const DELETED: u8 = 1;
-const FOLLOWS: u8 = 2;
-/// The replica differs from that of the previous piece.
-const OTHER: u8 = 4;
-
 /// All characters in the longest possible pieces, so that equal texts have equal pieces.
 pub(in crate::text) fn pieces(core: &Core) -> Vec<Piece> {
     let mut pieces: Vec<Piece> = Vec::new();
@@ -207,19 +202,6 @@ pub(in crate::text) fn pieces(core: &Core) -> Vec<Piece> {
     pieces
 }
 
-/// Where the next piece of each replica probably starts: behind its last one.
-#[derive(Debug, Default)]
-struct Ends(Vec<u64>);
-
-impl Ends {
-    fn of(&mut self, replica: usize) -> &mut u64 {
-        if replica >= self.0.len() {
-            self.0.resize(replica + 1, 1);
-        }
-        &mut self.0[replica]
-    }
-}
-
 /// Encodes the order of the characters that are [needed](Core::needed), and the operations in `spans`, the events
 /// above the horizon.
 pub(in crate::text) fn encode(
@@ -241,11 +223,10 @@ fn remembered(spans: &[Span]) -> Vec<Span> {
     spans.iter().copied().filter(|span| span.after < span.to).collect()
 }
 
-/// Reads what [`encode`] wrote; older files contain the pieces themselves and are not `in_runs`. `spans` are the
-/// events that are not forgotten, with an empty span for each replica that has none.
+/// Reads what [`encode`] wrote. `spans` are the events that are not forgotten, with an empty span for each replica that
+/// has none.
 pub(in crate::text) fn decode(
     places: &[u8],
-    in_runs: bool,
     ops: &[u8],
     visible: &str,
     spans: &[Span],
@@ -257,7 +238,7 @@ pub(in crate::text) fn decode(
     r.end()?;
     let inserted = take_ops(&mut core, &ops);
     let mut r = Reader::new(places, &[]);
-    let mut pieces = if in_runs { runs::decode(spans, &mut r)? } else { decode_pieces(spans, &mut r)? };
+    let mut pieces = runs::decode(spans, &mut r)?;
     number_authors(&mut core, &mut pieces, spans);
     check(&core, &pieces, visible, inserted).map_err(|what| r.invalid(what))?;
     core.forgotten.expired = tombstones::decode(&core, &pieces, &mut r)?;
@@ -314,35 +295,6 @@ fn take_ops(core: &mut Core, ops: &[(Dot, Op<'_>)]) -> u64 {
         core.log.push(at, op.len(), what, text);
     }
     inserted
-}
-
-/// The pieces as in older files, in the order of the text.
-fn decode_pieces(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, DecodeError> {
-    let flags = r.bytes()?;
-    let [names, firsts, lens] = [r.bytes()?, r.bytes()?, r.bytes()?];
-    r.end()?;
-    let [mut names, mut firsts, mut lens] = [names, firsts, lens].map(|column| Reader::new(column, &[]));
-    let (mut pieces, mut ends, mut last) = (Vec::with_capacity(flags.len()), Ends::default(), 0);
-    for bits in flags {
-        if bits & OTHER != 0 {
-            last = usize::try_from(names.u64()?).unwrap_or(usize::MAX);
-        }
-        let span = spans.get(last).ok_or_else(|| names.invalid("replica index out of range"))?;
-        let end = ends.of(last);
-        let first = i64::try_from(*end).ok().zip(firsts.i64().ok()).and_then(|(end, by)| end.checked_add(by));
-        let first = first.and_then(|first| u64::try_from(first).ok()).filter(|first| *first > 0);
-        let first = first.ok_or_else(|| firsts.invalid("sequence numbers must start at 1"))?;
-        let len = lens.u64()?.checked_add(1).filter(|len| *len <= MAX_PIECE);
-        let len = len.ok_or_else(|| lens.limit("length of a run of characters"))?;
-        *end = first + len;
-        if *end - 1 > span.to {
-            return Err(lens.invalid("a character's id is beyond the document's version"));
-        }
-        let (deleted, follows) = (bits & DELETED != 0, bits & FOLLOWS != 0);
-        pieces.push(Piece { first: Id::new(last as u32, first), len, deleted, follows });
-    }
-    [names, firsts, lens].iter().try_for_each(Reader::end)?;
-    Ok(pieces)
 }
 
 /// Checks that the pieces fit the text and the log, which has `inserted` characters: all of those must be there.

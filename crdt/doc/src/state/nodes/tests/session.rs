@@ -301,7 +301,7 @@ impl Session<'_> {
         (self.log)(format!("{index} has in its trash {:?}", doc.trash()));
         (self.log)(format!("{index} saves {:?}", doc.save()));
         (self.log)(format!("{index} saves quickly {:?}", doc.save_quickly()));
-        (self.log)(format!("{index} saves for older releases {:?}", doc.save_compatible()));
+        (self.log)(format!("{index} saves for older releases {:?}", doc.save_without_blocks()));
     }
 }
 
