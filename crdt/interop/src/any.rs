@@ -383,10 +383,6 @@ impl Document for AnyDoc {
         Some(section::attach_listed(events, &attributed))
     }
 
-    fn has_moves(&self) -> bool {
-        self.as_doc().is_some_and(Doc::has_moves)
-    }
-
     const HAS_RUNS: bool = true;
 
     fn with_runs(kind: Kind, delta: &Delta) -> Option<Delta> {

@@ -118,17 +118,11 @@ pub trait Document: Replicated + Sized {
         4 << 10
     }
 
-    /// Removes from a delta the history that `Doc::keep_history` adds, for a peer that does not support it.
+    /// Removes from a delta the history that `Doc::keep_history` adds, when it is too large for a link with it.
     /// Returns `None` if the delta has none. A type that wraps a `Doc` should forward this to `AnyDoc`.
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
         let _ = (kind, delta);
         None
-    }
-
-    /// Whether this is a `Doc` with moves, which older peers cannot read. The node then reports such a peer, and stops
-    /// pushing the document to it. A type that wraps a `Doc` should forward this.
-    fn has_moves(&self) -> bool {
-        false
     }
 
     /// Whether the type implements the next two methods. A type that wraps an `AnyDoc` may forward all three.

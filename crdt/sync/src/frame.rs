@@ -3,12 +3,14 @@
 //! A message is one or more frames, each encoded as `[type][length][body]`. Frames of unknown type are
 //! skipped. Documents and replicas appear as indices into the sender's [dictionary](super::link::wire).
 
+pub(crate) mod refused;
 pub(crate) mod table;
 pub(crate) mod version;
 
 use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::{Delta, Dot, ReplicaId};
 
+use crate::frame::refused::RefusedFrame;
 use crate::frame::version::VersionFrame;
 use crate::index::Message;
 use crate::sketch::{CELLS, Cell, Estimate};
@@ -38,16 +40,6 @@ pub(crate) struct Hello {
     pub(crate) required: u64,
     /// Features that the sender supports but does not require.
     pub(crate) optional: u64,
-}
-
-#[cfg(test)]
-impl Hello {
-    /// The greeting of a peer that wants everything.
-    pub(crate) fn of(id: ReplicaId, role: Role) -> Self {
-        let interest = Interest::everything();
-        let [name, address] = [(); 2].map(|()| String::new());
-        Hello { oldest: 1, newest: 1, id, name, address, role, interest, required: 0, optional: 0 }
-    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -100,12 +92,12 @@ pub(crate) enum Frame {
     Writable(Interest),
     /// A broadcast that may cross `hops` more links.
     Broadcast { doc: u64, author: u64, number: u64, hops: u8, data: Vec<u8> },
-    /// Precedes Hello with the part of the interest that older peers cannot read.
+    /// Precedes the Hello of release 0.6.0 with the names and prefixes over 128 bytes. This release only reads it.
     LongInterest(Interest),
     /// A Summary, Expand or Page frame, for a version with many writers.
     Version(VersionFrame),
     /// Says why the sender takes no more deltas for a document on this link, or [not yet](crate::Withholding).
-    Refused { name: DocId, reason: String },
+    Refused(RefusedFrame),
     /// Names the subject of the Presence frame that follows.
     Holder(String),
     /// Says that the sender decides on permissions as the receiver asks for documents, and for which interest of the
@@ -326,9 +318,8 @@ impl Frame {
                 27
             }
             Frame::Version(frame) => frame.write(w),
-            Frame::Refused { name, reason } => {
-                w.str(name.as_str());
-                w.str(reason);
+            Frame::Refused(refused) => {
+                refused.write(w);
                 31
             }
             Frame::Holder(subject) => {
@@ -385,10 +376,9 @@ impl Frame {
             26 => read_broadcast(r)?,
             27 => Frame::LongInterest(read_interest(r)?),
             28..=30 => Frame::Version(VersionFrame::read(kind, r)?),
-            31 => Frame::Refused { name: read_doc_id(r)?, reason: read_label(r)? },
+            31 => Frame::Refused(RefusedFrame::read(r)?),
             32 => Frame::Holder(r.str()?.to_owned()),
             33 => Frame::Decided(read_interest(r)?),
-            // The tests of 0.4.0 expect types 34 to 127 to be skipped, whatever their bodies.
             128 => Frame::Received(r.u64()?),
             129 => Frame::Decline { doc: r.u64()? },
             130 => Frame::Abandon,
@@ -409,11 +399,6 @@ fn read_digest(r: &mut Reader<'_>) -> Result<Digest, DecodeError> {
     let (hash, cursor) = (read_16(r)?, r.u64()?);
     let estimate = match r.u8()? {
         0 => None,
-        // Earlier versions sent an estimate of 64 numbers, which is skipped.
-        1 => {
-            (0..64).try_for_each(|_| r.u64().map(drop))?;
-            None
-        }
         2 => Some(Estimate::read(r)?),
         _ => return Err(r.invalid("unknown estimate format")),
     };
@@ -675,7 +660,8 @@ mod tests {
         assert_eq!(hex(&Frame::Decline { doc: 3 }), "81010103");
         assert_eq!(hex(&Frame::Abandon), "820100");
         assert_eq!(hex(&Frame::Holder("ada".into())), "200403616461");
-        assert_eq!(hex(&Frame::Refused { name: "a".parse().unwrap(), reason: "b".into() }), "1f0401610162");
+        let refused = RefusedFrame::new("a".parse().unwrap(), refused::Cause::Lasting, "b".into());
+        assert_eq!(hex(&Frame::Refused(refused)), "1f0401610162");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };
         assert_eq!(hex(&Frame::Writable(taken)), "17070102612f010162");
         assert_eq!(hex(&Frame::Decided(Interest::one("b".parse().unwrap()))), "210400010162");
@@ -700,14 +686,12 @@ mod tests {
         assert_eq!(hex(&hello), "001d0101000000000000000000000000000000050161000101026e2f000000");
     }
 
-    /// Daemons of a fleet with different versions must not close each other's links.
     #[test]
-    fn the_legacy_estimate_in_a_digest_is_ignored() {
-        let digest = Frame::Digest(Digest { hash: [7; 16], cursor: 5, estimate: None });
-        let mut body = [[7; 16].as_slice(), &[5, 1]].concat();
-        (0..64).for_each(|n| body.extend([0x80 | n, 1]));
-        let bytes = [[4, 0x92, 1].as_slice(), &body].concat();
-        assert_eq!(Frame::read(&mut Reader::new(&bytes, &[])), Ok(Some(digest)));
+    fn a_digest_with_an_estimate_that_no_release_wrote_is_refused() {
+        let body = [[7; 16].as_slice(), &[5, 1], &[0; 64]].concat();
+        let bytes = [[4, body.len() as u8].as_slice(), &body].concat();
+        let error = Frame::read(&mut Reader::new(&bytes, &[])).unwrap_err();
+        assert!(error.to_string().contains("estimate format"), "{error}");
     }
 
     #[test]

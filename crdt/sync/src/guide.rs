@@ -30,9 +30,10 @@
 //! **Received deltas are checked, stored and acknowledged.** A delta whose dependencies are missing waits in
 //! a bounded buffer. Two deltas can wait for each other, so one that waits too long is requested again, together
 //! with all that it may depend on. A daemon makes the same request if a document refuses a delta of another
-//! daemon ([`Node::keep_retrying`]), and both list the document as [`Stuck`]. A malformed delta closes the link. If [`Config::max_drift`] is set, events with
-//! timestamps further in the future are requested again later. A node acknowledges events once the shell
-//! reports them as durable. [`Node::ask`] collects acknowledgements from peers beyond the direct neighbours.
+//! daemon, after ever longer pauses, and both list the document as [`Stuck`]. A malformed delta closes the link.
+//! If [`Config::max_drift`] is set, events with timestamps further in the future are requested again later. A
+//! node acknowledges events once the shell reports them as durable. [`Node::ask`] collects acknowledgements
+//! from peers beyond the direct neighbours.
 //!
 //! **Ephemeral data is never stored.** Presence, such as cursors and names, follows the same trees; only the
 //! latest value counts, and its rate is limited per link. Every [`Broadcast`] is flooded to all daemons.
@@ -67,7 +68,7 @@
 //! 1. In `frame.rs`, add a variant to `Frame`, give it an unused type number in `write` and `read`, and pin
 //!    its bytes in the tests there. If it refers to a document, list it in `Frame::doc`, so that permissions
 //!    are checked. Describe it in `docs/internals/formats.md`.
-//! 2. Older peers skip unknown frames. If the sender must know whether the peer understands the frame, add a
+//! 2. Peers skip unknown frames. If the sender must know whether the peer understands the frame, add a
 //!    bit to `Capabilities` in `link/handshake.rs`.
 //! 3. Write `handle_x` on the part that owns the state, and add an arm for it in `node/receive.rs`.
 //! 4. Record the need to send it, with a limit, in the feature's part of `Link`. Write `stage_x`, which

@@ -154,8 +154,9 @@ pub enum Output {
         value: Option<Vec<u8>>,
     },
     /// A document cannot be synced on this link; other documents continue. Usually it has rejected a
-    /// well-formed delta from the peer. Between daemons, the node then [asks again](crate::Node::keep_retrying), and
-    /// [lists the document](crate::Node::stuck) until that succeeds; on other links it accepts no more deltas for it.
+    /// well-formed delta from the peer. Between daemons, the node then asks again, after pauses that double from a
+    /// second to an hour, and [lists the document](crate::Node::stuck) until that succeeds. On other links it accepts no
+    /// more deltas for it.
     /// Data that this node cannot send to the peer is reported in the same way.
     Refused {
         /// The link.

@@ -90,8 +90,7 @@ pub const MAX_DOCS: usize = 1 << 20;
 pub const MAX_INTERESTS: usize = 1024;
 /// The maximum size of the presence of one replica in one document, in bytes.
 pub const MAX_PRESENCE_BYTES: usize = 128 << 10;
-/// Presence up to this size reaches peers of every version, and does not count toward the limit for large
-/// values.
+/// Presence up to this size does not count toward the limit for large values.
 pub const SMALL_PRESENCE_BYTES: usize = 4096;
 /// The maximum size of the data in a [`Broadcast`], in bytes.
 pub const MAX_BROADCAST_BYTES: usize = 512 << 10;
@@ -109,8 +108,8 @@ const MAX_REMOTE_WRITERS: usize = MAX_VERSION_ENTRIES - 256;
 /// The maximum number of Yjs or automerge-repo clients that write in a document. Each takes a version entry.
 #[doc(hidden)]
 pub const MAX_CLIENTS: usize = MAX_VERSION_ENTRIES - 4096;
-/// The largest delta that can be sent in one transfer, in bytes. Larger ones are sent in steps, so this only
-/// limits a single edit.
+/// The size of the largest edit that cannot be divided, such as one value, in bytes. A larger difference between
+/// two peers is sent in steps, or as one transfer of up to 1 GiB.
 pub const MAX_TRANSFER: usize = 64 << 20;
 
 /// Milliseconds since any fixed moment; only differences matter.

@@ -52,7 +52,6 @@ use crate::link::broadcasts::{Broadcast, LinkBroadcasts};
 use crate::link::cadence::Cadence;
 use crate::link::decisions::Decisions;
 use crate::link::gossip::announce::Announcements;
-use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
 use crate::link::gossip::race::Race;
 use crate::link::gossip::requests::Requests;
 use crate::link::gossip::standby::Standby;
@@ -68,7 +67,7 @@ use crate::link::send_queue::SendQueue;
 use crate::link::summaries::Summaries;
 use crate::link::transfer::Transfers;
 use crate::link::withholding::LinkWithholding;
-use crate::{Config, DocId, Document, Gate, Interest, Kind, LinkId, MAX_TRANSFER, Millis, Role};
+use crate::{Config, DocId, Document, Gate, Interest, Kind, LinkId, Millis, Role};
 
 pub(crate) use handshake::Capabilities;
 pub(crate) use peer_docs::Reported;
@@ -186,13 +185,6 @@ impl Link {
         config.role == Role::Daemon && self.handshake.is_daemon()
     }
 
-    /// Frees a large dictionary after a sync, because most of it will not be needed again soon.
-    pub(crate) fn shrink_dictionary(&mut self) {
-        if self.handshake.supports(Capabilities::DICTIONARY_RESET) {
-            self.wire.shrink_dictionary();
-        }
-    }
-
     /// See [`PeerDocs::was_in_sync`].
     pub(crate) fn was_in_sync(&self, ours: &Interest, doc: &DocId) -> bool {
         self.docs.was_in_sync(ours, &self.scope, doc)
@@ -212,11 +204,6 @@ impl Link {
     /// The kind under which to name a document: ours, or else the one that the peer gave it.
     pub(crate) fn kind_of<D: Document>(&self, doc: &DocId, docs: &Docs<D>) -> Option<Kind> {
         docs.kind(doc).or_else(|| self.docs.kind(doc))
-    }
-
-    /// The largest transfer in either direction.
-    pub(crate) fn max_transfer(&self) -> usize {
-        if self.handshake.supports(Capabilities::ATOMIC) { MAX_ATOMIC_TRANSFER } else { MAX_TRANSFER }
     }
 
     /// Whether the current transfer is of a document that goes first.

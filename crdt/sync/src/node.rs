@@ -43,6 +43,7 @@ use crate::docs::tombstone::RecentlyDeleted;
 use crate::io::Outputs;
 use crate::jitter::Jitter;
 use crate::link::Links;
+use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
 use crate::link::resume::Unfinished;
 use crate::link::withholding::Unreported;
 use crate::plumtree::Plumtree;
@@ -122,8 +123,8 @@ pub struct Node<D> {
 
     /// Whether peers with the role of a client may only read.
     refuses_client_writes: bool,
-    /// Whether a document that another daemon keeps sending wrongly is [requested again and again](Self::keep_retrying).
-    keeps_retrying: bool,
+    /// The size of the largest delta that is sent, in bytes.
+    max_transfer: usize,
     /// Whether the node takes another id for a [copy](Self::accept_copies) of one of its documents.
     accepts_copies: bool,
     /// Whether the shell's store takes compact deltas.
@@ -165,7 +166,7 @@ impl<D: Document> Node<D> {
             withheld: VecDeque::new(),
             has_new_decisions: false,
             refuses_client_writes: false,
-            keeps_retrying: false,
+            max_transfer: MAX_ATOMIC_TRANSFER,
             accepts_copies: false,
             stores_compact: D::IS_CLIENT_ONLY,
 

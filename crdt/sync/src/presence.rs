@@ -12,7 +12,7 @@ use crate::docs::Docs;
 use crate::frame::{AGE_STEP, Frame};
 use crate::io::Outputs;
 use crate::link::presence::{Key, MAX_PRESENCES};
-use crate::link::{Capabilities, Fault, Link, Links};
+use crate::link::{Fault, Link, Links};
 use crate::quota::Quota;
 use crate::{
     Config, DocId, Document, Kind, LinkId, MAX_PRESENCE_BYTES, Millis, Output, Role, SMALL_PRESENCE_BYTES,
@@ -393,15 +393,12 @@ impl Presences {
         config: &Config,
     ) -> Result<(), Fault> {
         let Some(key) = link.presence.next(now) else { return Ok(()) };
-        let is_accepted =
-            |state: &&PresenceState| link.scope.accepts_presence(&key.0, state.value.as_deref());
-        let Some(state) = self.states.get(&key).filter(is_accepted) else { return Ok(()) };
+        let Some(state) = self.states.get(&key) else { return Ok(()) };
         let kind = link.kind_of(&key.0, docs);
         let doc = link.doc_index(&key.0, kind.unwrap_or(Kind::DOC))?;
         let replica = link.wire.replica_index(key.1)?;
         // With its age, a presence expires at the same time everywhere, whichever path it took.
-        let has_ages = link.handshake.supports(Capabilities::AGES);
-        let age = if has_ages { state.age(now, config.presence_ttl) / AGE_STEP } else { 0 };
+        let age = state.age(now, config.presence_ttl) / AGE_STEP;
         let frame = Frame::Presence { doc, replica, clock: state.clock, age, value: state.value.clone() };
 
         let holder = self.holder(&key.0, key.1).filter(|_| link.handshake.wants_authors());

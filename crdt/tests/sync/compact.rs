@@ -86,12 +86,12 @@ fn an_overwritten_status_costs_a_new_site_little() {
 }
 
 #[test]
-fn an_older_peer_gets_the_longer_form_although_the_compact_one_is_cached() {
+fn a_peer_without_compact_deltas_gets_the_longer_form_although_the_compact_one_is_cached() {
     let mut ship = ship();
     let compact = sync_without([&mut ship, &mut node(2, Role::Daemon)], LinkId(1), 0);
-    let mut older = node(3, Role::Daemon);
-    let ordinary = sync_without([&mut ship, &mut older], LinkId(2), COMPACT);
-    assert_same(&ship, &older);
+    let mut plain = node(3, Role::Daemon);
+    let ordinary = sync_without([&mut ship, &mut plain], LinkId(2), COMPACT);
+    assert_same(&ship, &plain);
     assert!(ordinary > 2 * compact, "{ordinary} and {compact} bytes");
 }
 

@@ -1,13 +1,10 @@
-//! The history of a document crosses a link only if the peer supports it.
+//! The history of a document crosses a link with its events, unless the two together are too large.
 
-use crdt::doc::{AnyDoc, HistoryError};
+use crdt::doc::AnyDoc;
 use crdt::sync::{Config, DocId, Input, Kind, LinkId, Node, Role};
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 
-/// Links two nodes until they are in sync. With `is_old`, their Hello frames lack the feature bit for history.
-fn sync(nodes: [&mut Node<AnyDoc>; 2], link: LinkId, is_old: bool) {
-    sync_without(nodes, link, if is_old { 512 } else { 0 });
-}
+use crate::support::Dice;
 
 /// Links two nodes whose Hello frames lack some of the feature bits from 128 on. Returns how many bytes they sent.
 pub(crate) fn sync_without(mut nodes: [&mut Node<AnyDoc>; 2], link: LinkId, features: u16) -> usize {
@@ -38,33 +35,35 @@ pub(crate) fn sync_without(mut nodes: [&mut Node<AnyDoc>; 2], link: LinkId, feat
 }
 
 #[test]
-fn an_older_peer_gets_the_document_without_history_and_leaves_a_reported_gap() {
+fn history_crosses_a_link_unless_it_exceeds_the_transfer_limit() {
+    const DRAFT_BYTES: usize = 100_000;
     let name: DocId = "note".parse().unwrap();
-    let [mut author, mut current, mut old] =
+    let [mut author, mut full, mut bare] =
         [1, 2, 3].map(|n| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(n), "node", Role::Daemon), 0));
-    let put = |node: &mut Node<AnyDoc>, n: i64| -> VersionVector {
+    let mut put = |draft: Vec<u8>| -> VersionVector {
         let edit = |doc: &mut AnyDoc| {
             let doc = doc.as_doc_mut().unwrap();
             doc.keep_history();
-            doc.transact(0, |tx| tx.put("n", n));
+            doc.transact(0, |tx| tx.put("draft", draft));
             doc.version().clone()
         };
-        node.edit(0, &name, Kind::DOC, edit).unwrap()
+        author.edit(0, &name, Kind::DOC, edit).unwrap()
     };
+    // Once it is replaced, only the history has the draft, which does not compress.
+    let mut dice = Dice(1);
+    let draft = Vec::from_iter((0..DRAFT_BYTES).map(|_| dice.below(256) as u8));
+    let drafted = put(draft.clone());
+    put(vec![1]);
     let doc = |node: &Node<AnyDoc>| -> Doc { node.doc(&name).unwrap().as_doc().unwrap().clone() };
 
-    let [first, _] = [1, 2].map(|n| put(&mut author, n));
-    sync([&mut author, &mut current], LinkId(1), false);
-    let [third, fourth] = [3, 4].map(|n| put(&mut author, n));
-    sync([&mut author, &mut old], LinkId(2), true);
-    assert_eq!((doc(&old).get("/n"), doc(&old).keeps_history()), (Some(4.into()), false));
+    sync_without([&mut author, &mut full], LinkId(1), 0);
+    assert_eq!(doc(&full).at(&drafted).unwrap().get("/draft"), Some(draft.into()));
 
-    sync([&mut old, &mut current], LinkId(3), true);
-    let value_at = |version| doc(&current).at(version).map(|past| past.get("/n").unwrap());
-    assert_eq!(
-        [&first, &third, &fourth].map(value_at),
-        [Ok(1.into()), Err(HistoryError::TooCoarse), Ok(4.into())]
-    );
+    author.limit_transfers(DRAFT_BYTES / 2);
+    let sent = sync_without([&mut author, &mut bare], LinkId(2), 0);
+    assert!(sent < DRAFT_BYTES / 2, "{sent} bytes");
+    assert_eq!(doc(&bare).value(), doc(&author).value());
+    assert!(doc(&bare).at(&drafted).is_err());
 }
 
 /// A store compacts a document by replacing its deltas with one from the empty version, which it verifies.

@@ -142,8 +142,6 @@ pub(crate) struct Net {
     pub(crate) lose_after: Option<usize>,
     /// The wire on which one was lost: since then it delivers nothing in that direction.
     pub(crate) lost_on: Option<usize>,
-    /// Whether each Hello loses the bits for long names and broadcasts, so that the peers take each other for older versions.
-    pub(crate) legacy: bool,
 }
 
 /// How many names a disk looks up at once.
@@ -174,7 +172,6 @@ impl Net {
             fleet: None,
             lose_after: None,
             lost_on: None,
-            legacy: false,
         }
     }
 
@@ -435,10 +432,7 @@ impl Net {
                     continue;
                 }
                 let peer = &mut self.peers[wire.ends[end]];
-                while let Some(mut bytes) = peer.node.poll_transmit(self.now, wire.ids[end]) {
-                    if self.legacy {
-                        crate::protocol::legacy::downgrade(&mut bytes);
-                    }
+                while let Some(bytes) = peer.node.poll_transmit(self.now, wire.ids[end]) {
                     assert!(bytes.len() <= crdt::sync::MAX_MESSAGE);
                     if self.lose_after == Some(0) {
                         (self.lose_after, self.lost_on) = (None, Some(w));

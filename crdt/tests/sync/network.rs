@@ -21,8 +21,6 @@ pub(crate) struct Network<H> {
     pub(crate) host: H,
     /// Whether the test calls [`Self::send`] for each message. Otherwise a node sends as soon as it is ready.
     pub(crate) is_manual: bool,
-    /// Changes each Hello frame on its way.
-    pub(crate) edit_hello: Option<fn(&mut Vec<u8>)>,
     pub(crate) sent: Sent,
     wires: Vec<Wire>,
     last_link: u64,
@@ -57,7 +55,6 @@ impl<H: Host> Network<H> {
             nodes,
             host,
             is_manual: false,
-            edit_hello: None,
             sent: Sent::default(),
             wires: Vec::new(),
             last_link: 0,
@@ -144,15 +141,9 @@ impl<H: Host> Network<H> {
     /// Puts the next message of one side on its way, and returns whether there was one.
     pub(crate) fn send(&mut self, wire: usize, side: usize) -> bool {
         let Wire { ends, latency, link, flying } = &mut self.wires[wire];
-        let Some(mut message) = link.and_then(|link| self.nodes[ends[side]].poll_transmit(self.now, link))
-        else {
+        let Some(message) = link.and_then(|link| self.nodes[ends[side]].poll_transmit(self.now, link)) else {
             return false;
         };
-        if let Some(edit) = self.edit_hello {
-            let mut frames = crdt::testkit::frames(&message);
-            frames.iter_mut().filter(|frame| frame[0] == 0).for_each(edit);
-            message = frames.concat();
-        }
         self.sent.messages += 1;
         self.sent.bytes += message.len();
         flying[side].push_back((self.now + *latency, message));

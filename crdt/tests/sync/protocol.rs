@@ -4,8 +4,7 @@ mod ack_query;
 mod anti_entropy;
 mod broadcast;
 mod deletion;
-pub(crate) mod legacy;
-mod moves;
+mod greetings;
 mod names;
 mod namespaces;
 mod plumtree;
@@ -234,9 +233,9 @@ fn every_message_lost(name: &str, start: impl Fn() -> Net) {
     assert!(lost > 12, "{name}: {lost} messages");
 }
 
-/// One document that a peer may not take must cost no other its link, and must not be sent for ever.
+/// One document that a peer may not take must cost no other its link, and must be sent ever more seldom.
 #[test]
-fn a_refused_document_is_not_resent_and_blocks_no_other() {
+fn a_refused_document_is_seldom_resent_and_blocks_no_other() {
     let mut net = Net::daemons(2, &[(0, 1)]);
     net.edit(0, "bad", toy::REFUSED);
     net.edit(0, "of a later program", toy::LATER);
@@ -250,7 +249,8 @@ fn a_refused_document_is_not_resent_and_blocks_no_other() {
     net.assert_converged(&["good"]);
     let before = net.deltas();
     net.run(120_000);
-    assert_eq!(net.deltas(), before, "it is not sent again on this link");
+    // Two of the documents are requested again, after pauses that double from four seconds on.
+    assert!((1..=2 * 5).contains(&(net.deltas() - before)), "{} deltas", net.deltas() - before);
 }
 
 /// A keystroke does not wait for a first sync of many small documents: it is in the next message.

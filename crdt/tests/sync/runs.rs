@@ -10,7 +10,7 @@ const RUNS: u16 = 2048;
 const NUMBERS: i64 = 3_000;
 
 #[test]
-fn a_run_takes_a_few_bytes_for_each_element_and_an_older_peer_gets_the_ordinary_form() {
+fn a_run_takes_a_few_bytes_for_each_element_and_a_peer_without_runs_gets_the_ordinary_form() {
     let name: DocId = "readings".parse().unwrap();
     let sizes = [0, RUNS].map(|lacking| {
         let [mut author, mut reader] = [1, 2]
@@ -52,4 +52,15 @@ fn the_ordinary_form_is_restored_exactly_and_a_forged_one_is_an_error() {
         forged.body.truncate(end);
         assert!(restore(forged).is_err());
     }
+}
+
+#[test]
+fn a_delta_with_moves_has_no_runs() {
+    let mut doc = Doc::new(ReplicaId::from_u128(1));
+    doc.transact(0, |tx| tx.put("title", "Week"));
+    let since = doc.version().clone();
+    doc.transact(0, |tx| tx.list("numbers").push_all(0..200));
+    assert!(AnyDoc::with_runs(Kind::DOC, &doc.delta_since(&since)).is_some());
+    doc.transact(0, |tx| tx.enable_moves());
+    assert!(AnyDoc::with_runs(Kind::DOC, &doc.delta_since(&since)).is_none());
 }

@@ -47,15 +47,9 @@ impl Net {
         net
     }
 
-    /// The nodes announce only the features of the first release.
-    fn released(mut self) -> Net {
-        self.edit_hello = Some(|hello| {
-            // The feature bits are the last number of the frame, whose second byte is its length.
-            let start = hello[..hello.len() - 1].iter().rposition(|byte| *byte < 0x80).unwrap() + 1;
-            hello[start] &= 0x1f;
-            hello.truncate(start + 1);
-            hello[1] = hello.len() as u8 - 2;
-        });
+    /// The nodes send no delta over [`MAX_TRANSFER`], which spares the tests a document of a gigabyte.
+    fn with_small_transfers(mut self) -> Net {
+        self.nodes.iter_mut().for_each(|node| node.limit_transfers(MAX_TRANSFER));
         self
     }
 
@@ -226,8 +220,8 @@ fn a_document_over_the_limit_for_edits_arrives_whole_and_resumes() {
 }
 
 #[test]
-fn a_long_history_of_several_sessions_travels_in_whole_steps_even_to_a_released_peer() {
-    let mut net = Net::with_readers(Kind::DOC, 2, has_whole_attachments).released();
+fn a_long_history_of_several_sessions_travels_in_whole_steps() {
+    let mut net = Net::with_readers(Kind::DOC, 2, has_whole_attachments).with_small_transfers();
     for n in 0..ATTACHMENTS {
         net.change(0, |doc| {
             doc.set_author(ReplicaId::from_u128(100 + n as u128 / 5));
@@ -239,8 +233,8 @@ fn a_long_history_of_several_sessions_travels_in_whole_steps_even_to_a_released_
 }
 
 #[test]
-fn a_released_peer_gets_a_single_session_over_its_limit_in_parts() {
-    let mut net = Net::with_readers(Kind::DOC, 2, |_| ()).released();
+fn a_single_session_over_the_transfer_limit_travels_in_parts() {
+    let mut net = Net::with_readers(Kind::DOC, 2, |_| ()).with_small_transfers();
     (0..ATTACHMENTS).for_each(|n| net.change(0, attach(n)));
     net.connect([0, 1], 10);
     net.converge();
@@ -250,7 +244,7 @@ fn a_released_peer_gets_a_single_session_over_its_limit_in_parts() {
 /// Regression test: the difference of an automerge document could not be divided, so it was never sent.
 #[test]
 fn an_automerge_document_over_the_limit_travels_in_whole_changes() {
-    let mut net = Net::with_readers(Kind::AUTOMERGE, 2, has_whole_attachments).released();
+    let mut net = Net::with_readers(Kind::AUTOMERGE, 2, has_whole_attachments).with_small_transfers();
     (0..ATTACHMENTS).for_each(|n| net.change(0, attach(n)));
     net.connect([0, 1], 10);
     net.converge();

@@ -118,10 +118,6 @@ impl Document for Hosted {
         }
     }
 
-    fn has_moves(&self) -> bool {
-        matches!(self, Hosted::Doc(doc, _) if doc.borrow().has_moves())
-    }
-
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
         AnyDoc::without_history(kind, delta)
     }

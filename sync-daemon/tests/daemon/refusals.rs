@@ -145,3 +145,15 @@ async fn a_stopping_daemon_lets_the_client_retry() {
     peer.shutdown().await;
     assert_eq!(socket.closed().await, (1001, "the daemon is stopping".into()));
 }
+
+/// The close frame is all that such an app learns, so the whole remedy must fit into it.
+#[tokio::test]
+async fn an_app_that_is_too_old_is_told_which_release_it_needs() {
+    let peer = Peer::start(daemon("n1", &[])).await.unwrap();
+    // The Hello of an app of release 0.3.0 that wants everything, and the number of its lane.
+    let hello = [&[0, 27, 1, 1][..], &[7; 16], &[0, 0, 1, 1, 0, 0, 0, 0xfe, 0x17], &[0]].concat();
+    let mut socket = Socket::connect(&peer, "/sync").await;
+    socket.send(&hello).await;
+    let reason = "the app is too old to sync: it needs release 0.6.0 or later, and keeps its edits";
+    assert_eq!(socket.closed().await, (1008, reason.to_owned()));
+}

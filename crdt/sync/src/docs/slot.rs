@@ -447,8 +447,8 @@ impl<D: Document> DocSlot<D> {
     /// Whether it is large enough to have a large value, or to have had one. An evicted one does not count.
     pub(crate) fn is_bulky(&self) -> bool {
         match &self.state {
-            State::Resident(resident) => resident.bulk >= crate::LARGE_VALUE,
-            _ => self.memory() >= crate::LARGE_VALUE,
+            State::Resident(resident) => resident.bulk >= crate::gate::LARGE_VALUE,
+            _ => self.memory() >= crate::gate::LARGE_VALUE,
         }
     }
 

@@ -58,14 +58,12 @@ impl Link {
 
     /// See [`digest::digest`].
     pub(crate) fn digest<D: Document>(&self, docs: &mut Docs<D>, config: &Config) -> [u8; 16] {
-        digest::digest(&self.scope, &self.handshake, Some(&self.leftovers), docs, config)
+        digest::digest(&self.scope, Some(&self.leftovers), docs, config)
     }
 
     /// Forgets the [leftovers](crate::link::leftovers) if the peer's digest shows that it has dropped them all.
     fn check_leftovers<D: Document>(&mut self, theirs: [u8; 16], docs: &mut Docs<D>, config: &Config) {
-        if self.leftovers.has_versions()
-            && digest::digest(&self.scope, &self.handshake, None, docs, config) == theirs
-        {
+        if self.leftovers.has_versions() && digest::digest(&self.scope, None, docs, config) == theirs {
             self.leftovers.clear();
             self.digests.queue();
         }
@@ -125,14 +123,14 @@ impl Link {
         }
         match (has_backlog || self.leftovers.is_search_paused(), is_full_sync) {
             (true, _) => {}
-            (false, true) => self.find_differences(digest, docs, config, outputs),
-            (false, false) => self.find_scoped_differences(docs, config, outputs),
+            (false, true) => self.find_differences(digest, docs, config),
+            (false, false) => self.find_scoped_differences(docs, config),
         }
         false
     }
 
-    /// Handles an AckAll for the digest that we still have. It shows as much as an equal digest does, and may be the only
-    /// answer of an earlier daemon. Returns whether it is new that the two sides are in sync.
+    /// Handles an AckAll for the digest that we still have. It shows as much as an equal digest does.
+    /// Returns whether it is new that the two sides are in sync.
     pub(crate) fn handle_equal_ack(&mut self, now: Millis, outputs: &mut Outputs) -> bool {
         self.pauses.record_agreement();
         self.mark_in_sync(now, outputs)
@@ -150,19 +148,13 @@ impl Link {
     }
 
     /// Searches for differences by the cheapest method that both sides can use.
-    fn find_differences<D: Document>(
-        &mut self,
-        digest: &Digest,
-        docs: &mut Docs<D>,
-        config: &Config,
-        outputs: &mut Outputs,
-    ) {
+    fn find_differences<D: Document>(&mut self, digest: &Digest, docs: &mut Docs<D>, config: &Config) {
         if self.digests.both_have_cursors(digest)
             && let Some(changes) = docs.feed().since(digest.cursor)
         {
             for (_, doc) in changes {
                 if self.scope.wants(doc) {
-                    self.announce_difference(doc, docs, config, outputs);
+                    self.announce_difference(doc, docs, config);
                 }
             }
             return self.cursor.resume_from(digest.cursor);
@@ -181,12 +173,7 @@ impl Link {
 
     /// Searches for differences when the two sides share only some documents. A side with few documents
     /// always starts, and announces them all as well, which saves half a round trip.
-    fn find_scoped_differences<D: Document>(
-        &mut self,
-        docs: &mut Docs<D>,
-        config: &Config,
-        outputs: &mut Outputs,
-    ) {
+    fn find_scoped_differences<D: Document>(&mut self, docs: &mut Docs<D>, config: &Config) {
         let index = docs.index_for(self.scope.compared(config));
         let has_few = index.is_none_or(|index| index.len() <= LISTED);
         if let Some(index) = index.filter(|_| has_few || self.handshake.is_initiator(config.id)) {
@@ -194,7 +181,7 @@ impl Link {
         }
         if has_few {
             for doc in self.scope.shared_docs(docs, &config.interest) {
-                self.announce_difference(&doc, docs, config, outputs);
+                self.announce_difference(&doc, docs, config);
             }
         }
     }
@@ -212,7 +199,6 @@ impl Link {
         message: &Message,
         docs: &mut Docs<D>,
         config: &Config,
-        outputs: &mut Outputs,
     ) {
         if self.ranges.is_full() || self.leftovers.is_search_paused() {
             return;
@@ -220,7 +206,7 @@ impl Link {
         let Some(index) = docs.index_for(self.scope.compared(config)) else { return };
         let items = self.ranges.handle_message(message, index, &mut self.differences);
         if self.has_room_for_differences() {
-            self.announce_items(now, &items, docs, config, outputs);
+            self.announce_items(now, &items, docs, config);
         } else {
             self.differences.push_items(items);
         }
@@ -240,7 +226,6 @@ impl Link {
         cells: &[Cell],
         docs: &Docs<D>,
         config: &Config,
-        outputs: &mut Outputs,
     ) -> Result<(), Fault> {
         // A sketch covers all documents, so both sides must want all.
         let Some(ours) = docs.sketch().filter(|_| self.scope.shares_all(&config.interest)) else {
@@ -256,7 +241,7 @@ impl Link {
                         continue;
                     };
                     if let Some(doc) = docs.doc_of(&item) {
-                        self.announce_difference(&doc, docs, config, outputs);
+                        self.announce_difference(&doc, docs, config);
                     }
                 }
             }
@@ -289,12 +274,11 @@ impl Link {
         now: Millis,
         docs: &mut Docs<D>,
         config: &Config,
-        outputs: &mut Outputs,
     ) {
         // The batches follow the hashes of names, so the last of them may hold what should go first.
         if self.differences.begin_backlog() {
             for (doc, _) in docs.each_within(&self.queue.priority().meet(self.scope.interest())) {
-                self.announce_difference(doc, docs, config, outputs);
+                self.announce_difference(doc, docs, config);
             }
         }
         let mut items = self.differences.next_items();
@@ -308,18 +292,11 @@ impl Link {
                 items = index.items(range);
             }
         }
-        self.announce_items(now, &items, docs, config, outputs);
+        self.announce_items(now, &items, docs, config);
     }
 
     /// Announces the documents of these index items, and counts those that the peer must answer.
-    fn announce_items<D: Document>(
-        &mut self,
-        now: Millis,
-        items: &[Item],
-        docs: &Docs<D>,
-        config: &Config,
-        outputs: &mut Outputs,
-    ) {
+    fn announce_items<D: Document>(&mut self, now: Millis, items: &[Item], docs: &Docs<D>, config: &Config) {
         if items.is_empty() {
             return;
         }
@@ -332,8 +309,7 @@ impl Link {
         };
         let differing = items.iter().filter_map(|item| docs.doc_of(item));
         let differing: Vec<DocId> = differing.filter(|doc| !is_announced(doc)).collect();
-        let unanswered =
-            differing.iter().filter(|doc| self.announce_difference(doc, docs, config, outputs)).count();
+        let unanswered = differing.iter().filter(|doc| self.announce_difference(doc, docs, config)).count();
         self.differences.record_announced(unanswered, self.answers_due(now, config));
     }
 
@@ -343,12 +319,7 @@ impl Link {
         doc: &DocId,
         docs: &Docs<D>,
         config: &Config,
-        outputs: &mut Outputs,
     ) -> bool {
-        if !self.scope.accepts_name(doc) {
-            outputs.extend(self.scope.hide(self.id(), doc));
-            return false;
-        }
         if docs.is_erased(doc) {
             return false;
         }

@@ -63,7 +63,7 @@ impl Backlog {
     }
 }
 
-/// The broadcasts to send on one link. There is no backlog unless the peer is a daemon that supports them.
+/// The broadcasts to send on one link. There is no backlog unless the peer is a daemon.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkBroadcasts(Option<Box<Backlog>>);
 

@@ -4,7 +4,7 @@
 //! [announces](announce) the new version, and a peer [requests] what does not reach it in time.
 
 pub(crate) mod announce;
-pub(super) mod atomic;
+pub(crate) mod atomic;
 mod push;
 pub(crate) mod race;
 pub(crate) mod requests;
@@ -17,11 +17,10 @@ use crdt_core::{ReplicaId, Span, VersionVector};
 use crate::docs::Docs;
 use crate::frame::version::Subject;
 use crate::frame::{AGE_STEP, Frame};
-use crate::io::Outputs;
 use crate::jitter::Jitter;
 use crate::link::charges::max_charged_entries;
 use crate::link::gossip::requests::Want;
-use crate::link::{Capabilities, Fault, Link, Reported};
+use crate::link::{Fault, Link, Reported};
 use crate::{Config, DocId, Document, Interest, Kind, MAX_FRAME_ENTRIES, MAX_VERSION_ENTRIES, Millis};
 
 /// A peer that lacks at most this many events of a document is served like one that is up to date.
@@ -37,27 +36,19 @@ impl Link {
         docs: &Docs<D>,
         ours: &Interest,
         is_owed_ack: impl FnOnce(&DocId) -> bool,
-        outputs: &mut Outputs,
     ) -> Result<Option<DocId>, Fault> {
-        if !self.scope.accepts_name(&doc) {
-            outputs.extend(self.scope.hide(self.id(), &doc));
-            return Ok(None);
-        }
         let Some(kind) = self.kind_of(&doc, docs) else { return Ok(None) };
         let version = docs.version(&doc);
         self.infer_version(ours, &doc, version, &[]);
         // A client whose last edits are not durable yet is at least told that they have arrived.
         let confirm_receipt = !self.handshake.is_daemon() && is_owed_ack(&doc);
-        let reduced = (!self.accepts_writers(version))
-            .then(|| for_older_peer(version, self.docs.entry(&doc).reported()));
-        let version = reduced.as_ref().unwrap_or(version);
         let Some(have) = self.docs.entry(&doc).next_have(version, confirm_receipt) else { return Ok(None) };
         let index = self.doc_index(&doc, kind)?;
         if self.stage_summary(index, Subject::Have, version, &have.entries) {
             return Ok(None);
         }
         // Ages let the peer see whether the events would have arrived sooner over this link.
-        let slot = docs.get(&doc).filter(|_| have.is_update && self.handshake.supports(Capabilities::AGES));
+        let slot = docs.get(&doc).filter(|_| have.is_update);
         let age = |(replica, seq)| slot.and_then(|slot| slot.age(now, replica, seq));
         let mut ages: Vec<u64> =
             have.entries.iter().map(|entry| age(entry).map_or(0, |(age, _)| age / AGE_STEP + 1)).collect();
@@ -310,16 +301,9 @@ impl Link {
     /// travels along both.
     pub(crate) fn graft_coauthors(&mut self, new_spans: &[Span]) {
         for span in new_spans {
-            if self.handshake.supports(Capabilities::ATOMIC) && self.tree.is_pruned_by_us(span.replica) {
+            if self.tree.is_pruned_by_us(span.replica) {
                 self.graft(span.replica);
             }
         }
     }
-}
-
-/// What to announce to a peer that cannot hold all writers of `version`: the events that it has `reported`, so
-/// that it still sends its own edits, and one that it lacks, so that it does not consider itself in sync.
-fn for_older_peer(version: &VersionVector, reported: &VersionVector) -> VersionVector {
-    let lacked = version.iter().find(|(replica, _)| reported.get(*replica) == 0);
-    version.meet(reported).merged(&lacked.into_iter().collect())
 }

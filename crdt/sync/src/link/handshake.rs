@@ -6,67 +6,42 @@ use crdt_core::ReplicaId;
 use crate::docs::Docs;
 use crate::frame::{Frame, Hello};
 use crate::index::NAMED_AT_ONCE;
-use crate::link::scope::split_long_names;
 use crate::link::{Fault, Link};
 use crate::{Config, DocId, Document, Interest, Millis, PROTOCOL, PeerInfo, Role};
 
 /// A longer wait for the first digest, in ms, was the fault of a stall, and not of the line.
 const MAX_ROUND_TRIP: Millis = 10_000;
 
-/// The optional features that a peer supports, as the bits of its Hello.
+/// The oldest release with which this one is tested, and which a refused peer is told to upgrade to.
+const OLDEST_RELEASE: &str = "0.6.0";
+
+/// The features that a peer supports, as the bits of its Hello.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Capabilities(u64);
 
 impl Capabilities {
+    /// The features that every peer must have; `docs/internals/formats.md` in the repository names them. Release 0.6.0
+    /// uses each only if its bit is set, so the Hello still offers them all.
+    const BASELINE: Self = Self(2 | 4 | 8 | 16 | 32 | 64 | 128 | 256 | 512 | 4096);
     /// Anti-entropy by sketches.
     pub(crate) const SKETCHES: Self = Self(1);
-    /// The ResetDictionary frame.
-    pub(crate) const DICTIONARY_RESET: Self = Self(2);
-    /// Range reconciliation over the shared documents, when the two sides share only some.
-    const SCOPED_RANGES: Self = Self(4);
-    /// Have and Presence frames with ages.
-    pub(crate) const AGES: Self = Self(8);
-    /// A digest of only some documents ends with a fingerprint of the interest that selects them.
-    pub(crate) const SCOPED_DIGESTS: Self = Self(16);
-    /// Document names over 128 bytes, and presence over 4 KiB.
-    const LONG_NAMES: Self = Self(32);
-    /// The Broadcast frame.
-    const BROADCASTS: Self = Self(64);
-    /// [Atomic delivery](crate::link::gossip::atomic), and the larger transfers that it needs.
-    pub(crate) const ATOMIC: Self = Self(128);
-    /// [Summaries](crate::link::summaries) of versions, and documents with more than 65,536 writers.
-    pub(crate) const SUMMARIES: Self = Self(256);
-    /// Deltas that carry the history of a document.
-    pub(crate) const HISTORY: Self = Self(512);
     /// Deltas that [attribute](crate::authors) their events, and the Holder frame. Only daemons want these.
     pub(crate) const AUTHORS: Self = Self(1024);
     /// Deltas with [runs of list elements](crate::Document::with_runs).
     pub(crate) const RUNS: Self = Self(2048);
-    /// Documents [with moves](crate::Document::has_moves).
-    pub(crate) const MOVES: Self = Self(4096);
     /// A whole document as a compact delta, from a daemon.
     const COMPACT: Self = Self(8192);
 
     /// The capabilities of this program.
     fn ours<D: Document>(has_sketch: bool, takes_compact: bool, role: Role) -> Self {
-        let always = Self::DICTIONARY_RESET.0
-            | Self::SCOPED_RANGES.0
-            | Self::AGES.0
-            | Self::SCOPED_DIGESTS.0
-            | Self::LONG_NAMES.0
-            | Self::HISTORY.0
-            | Self::BROADCASTS.0
-            | Self::ATOMIC.0
-            | Self::MOVES.0
-            | Self::SUMMARIES.0;
         let authors = if role == Role::Daemon { Self::AUTHORS.0 } else { 0 };
         let runs = if D::HAS_RUNS { Self::RUNS.0 } else { 0 };
         let compact = if D::READS_COMPACT && takes_compact { Self::COMPACT.0 } else { 0 };
-        Self(always | authors | runs | compact | if has_sketch { Self::SKETCHES.0 } else { 0 })
+        Self(Self::BASELINE.0 | authors | runs | compact | if has_sketch { Self::SKETCHES.0 } else { 0 })
     }
 
-    fn contains(self, feature: Self) -> bool {
-        self.0 & feature.0 != 0
+    fn contains(self, features: Self) -> bool {
+        self.0 & features.0 == features.0
     }
 }
 
@@ -157,9 +132,9 @@ impl Handshake {
         Ok(())
     }
 
-    /// Whether the peer reads compact deltas, from which a kept history cannot be removed.
+    /// Whether the peer reads compact deltas.
     pub(crate) fn reads_compact(&self) -> bool {
-        self.supports(Capabilities::COMPACT) && self.supports(Capabilities::HISTORY)
+        self.supports(Capabilities::COMPACT)
     }
 
     /// Whether the peer is a daemon that takes the attributions of events and presence.
@@ -178,10 +153,6 @@ impl Link {
     ) {
         self.handshake.hello_sent_at = Some(now);
         self.decisions.stage_start(&mut self.wire);
-        let (interest, long) = split_long_names(self.scope.restrict(&config.interest));
-        if long != Interest::default() {
-            self.wire.stage(&Frame::LongInterest(long));
-        }
         self.wire.stage(&Frame::Hello(Hello {
             oldest: PROTOCOL,
             newest: PROTOCOL,
@@ -189,7 +160,7 @@ impl Link {
             name: printable(&config.name),
             address: printable(&config.address),
             role: config.role,
-            interest,
+            interest: self.scope.restrict(&config.interest),
             required: 0,
             optional: Capabilities::ours::<D>(has_sketch, takes_compact, config.role).0,
         }));
@@ -203,11 +174,10 @@ impl Link {
     ) -> Result<(PeerInfo, Capabilities, Interest), Fault> {
         check_hello(&hello, our_id)?;
         let capabilities = Capabilities(hello.optional);
-        let is_legacy = !capabilities.contains(Capabilities::LONG_NAMES);
-        let asked = self.scope.admit(hello.role, hello.interest, is_legacy)?;
+        let asked = self.scope.admit(hello.role, hello.interest)?;
         self.decisions.confirm(&asked);
         let theirs = self.scope.restrict(&asked);
-        if hello.role == Role::Daemon && capabilities.contains(Capabilities::BROADCASTS) {
+        if hello.role == Role::Daemon {
             self.broadcasts.enable();
         }
         let peer = PeerInfo { id: hello.id, name: hello.name, address: hello.address, role: hello.role };
@@ -270,6 +240,16 @@ impl Link {
     }
 }
 
+#[cfg(test)]
+impl Hello {
+    /// The greeting of a peer that wants everything, and has no optional feature.
+    pub(crate) fn of(id: ReplicaId, role: Role) -> Self {
+        let (interest, optional) = (Interest::everything(), Capabilities::BASELINE.0);
+        let [name, address] = [(); 2].map(|()| String::new());
+        Hello { oldest: 1, newest: 1, id, name, address, role, interest, required: 0, optional }
+    }
+}
+
 fn check_hello(hello: &Hello, our_id: ReplicaId) -> Result<(), Fault> {
     let Hello { oldest, newest, .. } = *hello;
     if oldest > PROTOCOL || newest < PROTOCOL {
@@ -278,6 +258,12 @@ fn check_hello(hello: &Hello, our_id: ReplicaId) -> Result<(), Fault> {
         ))
     } else if hello.required != 0 {
         Err("the peer requires features that this node does not support".into())
+    } else if !Capabilities(hello.optional).contains(Capabilities::BASELINE) {
+        // Both ends show this text, so it names the peer by its role. It must fit into the 120 bytes of a close frame.
+        let peer = if hello.role == Role::Daemon { "daemon" } else { "app" };
+        Err(format!(
+            "the {peer} is too old to sync: it needs release {OLDEST_RELEASE} or later, and keeps its edits"
+        ))
     } else if hello.id == our_id {
         Err("the node is connected to itself".into())
     } else if hello.name.chars().chain(hello.address.chars()).any(char::is_control) {

@@ -1,11 +1,11 @@
 //! [`Leftovers`]: the documents under [deleted prefixes](crate::deleted_prefixes) that the peer still has.
 //!
-//! An earlier release keeps such documents for good, and offers them whenever the digests differ. So a daemon remembers their
-//! versions for as long as the link lasts, and counts them in its digest. The range index does not have them, so each search
-//! would list them all again, and searches become rare while there are any.
+//! An app keeps such documents until it has dealt with their deletion, and offers them whenever the digests differ. So a daemon
+//! remembers their versions for as long as the link lasts, and counts them in its digest. The range index does not have them,
+//! so each search would list them all again, and searches become rare while there are any.
 //!
-//! A daemon of this release removes such documents by itself. Two of them must not answer each other's answers, so each sends
-//! a [notice](NOTICE) before its first answer, and the other then ignores its dead documents.
+//! A daemon removes such documents by itself. Two of them must not answer each other's answers, so each sends
+//! a [notice](Cause::DeletedPrefix) before its first answer, and the other then ignores its dead documents.
 
 use crdt_core::VersionVector;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
@@ -14,12 +14,9 @@ use crate::deleted_prefixes::{Fate, is_part};
 use crate::docs::Docs;
 use crate::docs::tombstone::REUSED;
 use crate::frame::Frame;
-use crate::link::withholding::refused_frame;
+use crate::frame::refused::{Cause, RefusedFrame};
 use crate::link::{Fault, Link};
 use crate::{Deleted, DocId, Document, Kind};
-
-/// The start of the reason in a Refused frame that tells a peer of a deleted prefix. An earlier release only reports it.
-pub(crate) const NOTICE: &str = "deleted prefix: ";
 
 /// How many version entries are kept for a daemon and for a client. With more, the digests stay different.
 const MAX_FOR_DAEMON: usize = 1 << 19;
@@ -187,15 +184,17 @@ impl Link {
         let known = self.leftovers.docs.get(&doc).cloned();
         let fate = docs.fate(&doc);
         let is_first = self.handshake.is_daemon() && !std::mem::replace(&mut self.leftovers.has_told, true);
-        if let Fate::Deleted(prefix) = fate
-            && (is_told || is_first)
-        {
-            let reason =
-                format!("{NOTICE}{prefix} was deleted with all its documents, and has not been reused");
-            self.wire.stage(&refused_frame(doc.clone(), reason));
-        } else if is_first {
-            let reason = format!("{NOTICE}this document was deleted with its prefix, which has been reused");
-            self.wire.stage(&refused_frame(doc.clone(), reason));
+        let notice = match fate {
+            Fate::Deleted(prefix) if is_told || is_first => {
+                Some(format!("{prefix} was deleted with all its documents, and has not been reused"))
+            }
+            _ if is_first => {
+                Some("this document was deleted with its prefix, which has been reused".to_owned())
+            }
+            _ => None,
+        };
+        if let Some(reason) = notice {
+            self.wire.stage(&Frame::Refused(RefusedFrame::new(doc.clone(), Cause::DeletedPrefix, reason)));
         }
         let Some((kind, version)) = known else { return Ok(()) };
         // An app must not believe that its edits have arrived. Anything else is repeated back, so that the peer does not send it.

@@ -41,17 +41,6 @@ impl Reservation {
     }
 }
 
-/// Whether the peer's version can read a document.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Readability {
-    #[default]
-    Readable,
-    /// It cannot, but is still sent what it lacks, because only a delta makes it report that.
-    Unreadable,
-    /// It cannot, and has been sent such a delta. It gets another one only if it asks.
-    Offered,
-}
-
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocState {
     /// The kind that the peer gave the document.
@@ -81,9 +70,8 @@ pub(crate) struct PeerDocState {
     synced: bool,
     /// Whether the peer has not stated its version since this node began to want the document again.
     is_outdated: bool,
-    /// Whether an edit or the number of writers exceeds the peer's limits. No further deltas are sent then.
+    /// Whether an edit exceeds the maximum size of a transfer. No further deltas are sent then.
     too_large: bool,
-    readability: Readability,
     /// Set if the peer's deltas are not accepted, or have failed and are being tried again.
     refusal: Option<Box<Refusal>>,
     /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
@@ -198,16 +186,6 @@ impl PeerDocState {
         self.too_large
     }
 
-    /// Whether the peer's version cannot read the document.
-    pub(crate) fn is_unreadable(&self) -> bool {
-        self.readability != Readability::Readable
-    }
-
-    /// Whether no deltas are sent, because the peer cannot take them.
-    pub(crate) fn is_stopped(&self) -> bool {
-        self.too_large || self.readability == Readability::Offered
-    }
-
     /// Whether the peer has events that we have not acknowledged.
     pub(crate) fn has_unacked(&self) -> bool {
         !self.acked.covers(&self.reported)
@@ -224,7 +202,6 @@ impl PeerDocState {
             && self.synced
             && self.refusal.is_none()
             && self.deletion_conflict.is_none()
-            && !self.is_unreadable()
             && self.kind.is_none_or(|theirs| theirs == kind)
             && self.known.covers(version)
             && version.covers(&self.reported)
@@ -296,7 +273,6 @@ impl PeerDocState {
     /// Forgets what was announced and refused, because it concerned a document that has been replaced.
     pub(super) fn restart(&mut self) {
         (self.have_sent, self.announced, self.too_large, self.refusal) = (false, None, false, None);
-        self.readability = Readability::Readable;
         self.deletion_conflict = None;
         // A peer that had the tombstone first has ignored the earlier acknowledgements.
         self.acked = VersionVector::new();
@@ -372,10 +348,6 @@ impl PeerDocState {
     }
 
     fn resend_after(&mut self, author: ReplicaId, seq: u64) {
-        // A peer that cannot read a delta does not ask again, so this one has not decoded it.
-        if self.readability == Readability::Offered {
-            self.readability = Readability::Unreadable;
-        }
         self.caught_up_at = 0;
         self.known.lower(author, seq);
     }
@@ -484,14 +456,9 @@ impl PeerDocState {
         self.caught_up_at = events.unwrap_or(0);
     }
 
-    /// Stops sending deltas. Returns `false` if they were stopped already.
-    pub(crate) fn mark_too_large(&mut self) -> bool {
-        !std::mem::replace(&mut self.too_large, true)
-    }
-
-    /// Records that the peer is being sent a step of a document that it cannot read.
-    pub(crate) fn record_unreadable(&mut self, has_more_steps: bool) {
-        self.readability = if has_more_steps { Readability::Unreadable } else { Readability::Offered };
+    /// Stops sending deltas.
+    pub(crate) fn mark_too_large(&mut self) {
+        self.too_large = true;
     }
 
     /// Makes the next delta a snapshot of the whole document.

@@ -215,7 +215,7 @@ impl PeerDocs {
     pub(crate) fn was_in_sync(&self, ours: &Interest, scope: &Scope, doc: &DocId) -> bool {
         let compared = self.in_sync && ours.includes(doc) && scope.wants(doc)
             || self.in_sync_within.as_ref().is_some_and(|within| within.includes(doc));
-        compared && scope.accepts_name(doc) || self.compacted.contains_key(&doc.key)
+        compared || self.compacted.contains_key(&doc.key)
     }
 
     /// Recreates the entry of a document that has none, if the peer's version can be inferred: it is the

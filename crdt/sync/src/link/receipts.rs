@@ -38,8 +38,8 @@ impl Receipts {
         self.sent
     }
 
-    /// How many of our frames the peer had when it wrote its Want. Releases up to 0.4.0 do not say, so each of their
-    /// Wants counts as a loss.
+    /// How many of our frames the peer had when it wrote its Want. If it has not said, the Want counts as a loss, since
+    /// sending again is always safe.
     pub(super) fn delivered(&self) -> u64 {
         self.delivered.unwrap_or(u64::MAX)
     }

@@ -1,33 +1,16 @@
-//! [`Scope`]: which documents a link carries. Three things decide that: the peer's interest, its permissions,
-//! and the limits of its version.
-//!
-//! A *legacy* peer closes the link when it reads a name over 128 bytes or presence over 4 KiB, so it is sent
-//! neither. Documents with long names are found during anti-entropy and then left out of the digest, so that
-//! the two sides can agree. Our Hello is sent before the peer's version is known, so the long names in our
-//! interest travel just before it in a LongInterest frame, which legacy peers skip.
-
-use crdt_core::internal::sorted::SortedSet;
+//! [`Scope`]: which documents a link carries. The peer's interest and its permissions decide that.
 
 use crate::docs::Docs;
 use crate::docs::scoped_index::Compared;
 use crate::frame::Frame;
 use crate::link::{Fault, Wire};
-use crate::{
-    Access, Config, DocId, Document, Interest, LinkId, MAX_INTERESTS, Output, Role, SMALL_PRESENCE_BYTES,
-};
-
-/// The longest name or prefix that legacy peers accept, in bytes.
-const SHORT_NAME: usize = 128;
-/// The maximum number of hidden documents remembered per link. With more, the digests never agree.
-const MAX_HIDDEN: usize = 65_536;
-/// How many hidden documents are reported to the shell.
-const MAX_REPORTED: usize = 8;
+use crate::{Access, Config, DocId, Document, Interest, MAX_INTERESTS, Role};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     /// The documents that the peer wants and may read.
     interest: Interest,
-    /// The part of the peer's interest that arrived before its Hello.
+    /// The part of the peer's interest that arrived before its Hello, as release 0.6.0 sends names over 128 bytes.
     long_interest: Option<Box<Interest>>,
     /// The peer's permissions here; `None` means full access.
     access: Option<Box<Access>>,
@@ -37,8 +20,6 @@ pub(crate) struct Scope {
     is_follower: bool,
     /// The documents that the peer lets us write; `None` means all that it wants.
     writable: Option<Interest>,
-    /// For a legacy peer, the documents that it wants but whose names are too long for it.
-    legacy_hidden: Option<SortedSet<DocId>>,
     send_interest: bool,
     send_writable: bool,
 }
@@ -79,7 +60,7 @@ impl Scope {
         }
         // Both sides know both interests, so they decide this alike.
         let shared = ours.meet(&self.interest);
-        if self.accepted_names(shared.clone()).prefixes.is_empty() {
+        if shared.prefixes.is_empty() {
             return Compared::Unindexed;
         }
         // A daemon holds only documents that it wants.
@@ -94,7 +75,7 @@ impl Scope {
         let theirs = &self.interest;
         let (narrow, wide) = if ours.prefixes.is_empty() { (ours, theirs) } else { (theirs, ours) };
         let docs = docs.within(narrow).into_keys();
-        docs.filter(|doc| wide.includes(doc) && self.accepts_name(doc)).cloned().collect()
+        docs.filter(|doc| wide.includes(doc)).cloned().collect()
     }
 
     /// The documents that the peer lets us write.
@@ -136,7 +117,7 @@ impl Scope {
 
     /// Whether a document may be mentioned to the peer.
     pub(crate) fn may_read(&self, doc: &DocId) -> bool {
-        self.accepts_name(doc) && self.access.as_ref().is_none_or(|access| access.reads(doc))
+        self.access.as_ref().is_none_or(|access| access.reads(doc))
     }
 
     /// Whether the peer may change a document.
@@ -166,20 +147,14 @@ impl Scope {
     /// The part of an interest, the peer's or ours, that may be used on this link.
     pub(crate) fn restrict(&self, interest: &Interest) -> Interest {
         let readable = |access: &Access| interest.meet(&access.readable());
-        self.accepted_names(self.access.as_deref().map_or_else(|| interest.clone(), readable))
+        self.access.as_deref().map_or_else(|| interest.clone(), readable)
     }
 
     /// Checks the role and the interest in the peer's Hello, and returns the whole interest.
-    pub(super) fn admit(
-        &mut self,
-        role: Role,
-        mut interest: Interest,
-        is_legacy: bool,
-    ) -> Result<Interest, Fault> {
+    pub(super) fn admit(&mut self, role: Role, mut interest: Interest) -> Result<Interest, Fault> {
         if role == Role::Daemon && self.access.as_ref().is_some_and(|access| !access.daemon) {
             return Err("the peer may connect only as an app, not as a daemon".into());
         }
-        self.legacy_hidden = is_legacy.then(SortedSet::new);
         if let Some(long) = self.long_interest.take() {
             interest = interest.join(&long);
             if interest.prefixes.len() + interest.names.len() > MAX_INTERESTS {
@@ -195,38 +170,6 @@ impl Scope {
 
     pub(crate) fn handle_writable(&mut self, writable: Interest) {
         self.writable = Some(writable);
-    }
-
-    /// Whether the peer's version can read the name of a document.
-    pub(crate) fn accepts_name(&self, doc: &DocId) -> bool {
-        self.legacy_hidden.is_none() || doc.as_str().len() <= SHORT_NAME
-    }
-
-    /// The part of an interest that the peer's version can read.
-    pub(crate) fn accepted_names(&self, interest: Interest) -> Interest {
-        if self.legacy_hidden.is_some() { split_long_names(interest).0 } else { interest }
-    }
-
-    /// Whether the peer's version can read this presence.
-    pub(crate) fn accepts_presence(&self, doc: &DocId, value: Option<&[u8]>) -> bool {
-        let is_small = value.is_none_or(|value| value.len() <= SMALL_PRESENCE_BYTES);
-        self.accepts_name(doc) && (is_small || self.legacy_hidden.is_none())
-    }
-
-    /// Leaves a document whose name is too long out of later digests. Returns a report for the first few.
-    pub(crate) fn hide(&mut self, link: LinkId, doc: &DocId) -> Option<Output> {
-        let hidden = self.legacy_hidden.as_mut()?;
-        let is_new = self.interest.includes(doc) && hidden.len() < MAX_HIDDEN && hidden.insert(doc.clone());
-        (is_new && hidden.len() <= MAX_REPORTED).then(|| {
-            let reason =
-                format!("not sent: the peer runs an older version that limits names to {SHORT_NAME} bytes");
-            Output::Refused { link, doc: doc.clone(), reason }
-        })
-    }
-
-    /// The hidden documents that the peer still wants.
-    pub(crate) fn hidden(&self) -> impl Iterator<Item = &DocId> {
-        self.legacy_hidden.iter().flatten().filter(|doc| self.wants(doc))
     }
 
     /// Schedules an Interest frame, because our interest has changed.
@@ -250,14 +193,6 @@ impl Scope {
     pub(crate) fn stage_writable(&mut self, ours: &Interest, wire: &mut Wire) {
         self.send_writable = false;
         let writable = self.access.as_ref().map(|access| ours.meet(&access.write));
-        wire.stage(&Frame::Writable(self.accepted_names(writable.unwrap_or_default())));
+        wire.stage(&Frame::Writable(writable.unwrap_or_default()));
     }
-}
-
-/// Splits an interest into the part that legacy peers accept, and the rest.
-pub(super) fn split_long_names(interest: Interest) -> (Interest, Interest) {
-    let (prefixes, long_prefixes) =
-        interest.prefixes.into_iter().partition(|prefix| prefix.len() <= SHORT_NAME);
-    let (names, long_names) = interest.names.into_iter().partition(|name| name.as_str().len() <= SHORT_NAME);
-    (Interest { prefixes, names }, Interest { prefixes: long_prefixes, names: long_names })
 }

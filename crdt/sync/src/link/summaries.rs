@@ -13,8 +13,8 @@ use crate::docs::{DocSlot, Docs};
 use crate::frame::table::PARTS;
 use crate::frame::version::{Body, MAX_CELLS, Subject, Summary, VersionFrame};
 use crate::frame::{Frame, table};
-use crate::link::{Capabilities, Fault, Link, Reported};
-use crate::{DocId, Document, Interest, Kind, MAX_FRAME_ENTRIES};
+use crate::link::{Fault, Link, Reported};
+use crate::{DocId, Document, Interest, Kind};
 
 /// A whole version with more entries is summarized. Digests depend on this number, so it must not change.
 pub(crate) const MAX_LISTED: usize = 64;
@@ -24,8 +24,6 @@ const MAX_LISTED_CHANGES: usize = 1024;
 const MIN_CELLS: usize = 12 * PARTS;
 /// The number of entries in a page, which then about fills a message.
 const PAGE_ENTRIES: usize = 1024;
-/// A peer without summaries accepts no document with more writers.
-pub(crate) const MAX_WRITERS_OF_OLDER_PEERS: usize = MAX_FRAME_ENTRIES - 256;
 
 /// The exchanges of large versions on one link.
 #[derive(Clone, Debug, Default)]
@@ -99,11 +97,6 @@ impl Summaries {
 }
 
 impl Link {
-    /// Whether the peer's version of the protocol can hold a document with this version.
-    pub(crate) fn accepts_writers(&self, version: &VersionVector) -> bool {
-        version.len() <= MAX_WRITERS_OF_OLDER_PEERS || self.handshake.supports(Capabilities::SUMMARIES)
-    }
-
     /// Stages a summary of `version` if listing its changed `entries` would take too much. Returns whether it
     /// did.
     pub(crate) fn stage_summary(
@@ -114,7 +107,7 @@ impl Link {
         entries: &VersionVector,
     ) -> bool {
         let most = if entries.len() == version.len() { MAX_LISTED } else { MAX_LISTED_CHANGES };
-        let is_summarized = entries.len() > most && self.handshake.supports(Capabilities::SUMMARIES);
+        let is_summarized = entries.len() > most;
         if is_summarized {
             let body = Body::Summary(Summary::of(version, Vec::new()));
             self.wire.stage(&Frame::Version(VersionFrame { doc, subject, body }));

@@ -162,7 +162,7 @@ impl Links {
 
     /// The links whose peers want a document, in order. This scans the links whose peers want prefixes.
     pub(crate) fn wanting(&self, doc: &DocId) -> Vec<LinkId> {
-        let wants = |link: &Link| link.scope.wants(doc) && link.scope.accepts_name(doc);
+        let wants = |link: &Link| link.scope.wants(doc);
         let mut wanting = self.by_name.of(doc);
         wanting.extend(self.by_prefix.iter().filter(|id| self.get(id).is_some_and(wants)));
         wanting.lean_sort_unstable();

@@ -9,7 +9,7 @@ use crdt_core::internal::sort::LeanSort;
 use crdt_core::{Delta, ReplicaId, Span, VersionVector};
 
 use crate::frame::{Frame, Offer};
-use crate::link::{Capabilities, Fault, Links, Wire};
+use crate::link::{Fault, Links, Wire};
 use crate::{Config, DocId, Kind, LinkId, MAX_TRANSFER, Millis};
 
 /// The size of a fragment, unless the shell sets a smaller one. No larger delta is sent in one frame.
@@ -81,7 +81,7 @@ pub(crate) struct Reassembly {
     progress_at: Millis,
     /// Whether all of it arrived on an earlier link, so that the peer may or may not continue it.
     inherited: bool,
-    /// Whether the peer is being asked to stop. Releases up to 0.4.0 go on all the same.
+    /// Whether the peer is being asked to stop. Fragments that are on the line still arrive.
     declined: bool,
 }
 
@@ -328,9 +328,8 @@ impl Links {
     /// Picks the incoming transfers that have stalled longest, until the rest fit in memory. Drops those that
     /// were inherited, and returns the links of the others, which must be closed. This scans all links.
     pub(crate) fn shed_transfers(&mut self, config: &Config) -> Vec<LinkId> {
-        // The largest atomic transfer comes on top of the limit, so that it does not crowd out all others.
-        let atomic = self.values().filter(|link| link.handshake.supports(Capabilities::ATOMIC));
-        let largest = atomic.filter_map(|link| link.transfers.incoming()).map(|part| part.total).max();
+        // The largest transfer comes on top of the limit, so that it does not crowd out all others.
+        let largest = self.values().filter_map(|link| link.transfers.incoming()).map(|part| part.total).max();
         let limit = (MAX_TOTAL_INCOMING / config.lane_count()).max(MAX_TRANSFER) + largest.unwrap_or(0);
         let parts = self.iter().filter_map(|(id, link)| Some((link.transfers.incoming()?, id)));
         let mut parts: Vec<_> =

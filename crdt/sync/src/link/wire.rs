@@ -98,7 +98,7 @@ impl Wire {
 
     /// Frees our document dictionary if it is large. It then counts as full, so it is reset before its next
     /// use.
-    pub(super) fn shrink_dictionary(&mut self) {
+    pub(crate) fn shrink_dictionary(&mut self) {
         if self.our_docs.len() > LARGE_DICTIONARY {
             self.our_docs.clear();
             self.next_doc_index = MAX_DOC_INDICES;

@@ -2,8 +2,8 @@
 //!
 //! [`Withholding`]: a daemon tells a peer that it does not accept some of its edits for now, and why.
 //!
-//! The message is a Refused frame whose reason has one of two prefixes, so that older peers report it too.
-//! Nothing takes it back. It holds until the daemon has everything that the peer had when it was told.
+//! The message is a Refused frame. Nothing takes it back: it holds until the daemon has everything that the peer had
+//! when it was told.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -13,20 +13,19 @@ use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use crdt_core::{Delta, ReplicaId, VersionVector};
 
 use crate::docs::Docs;
-use crate::frame::{Frame, MAX_LABEL};
+use crate::frame::Frame;
+use crate::frame::refused::{Cause, RefusedFrame};
+use crate::gate::{LARGE_VALUE, MAX_FREEING_DELTA};
 use crate::io::Outputs;
 use crate::link::refusal::Refusal;
 use crate::link::{Link, Wire};
-use crate::{DocId, Document, Gate, Kind, LARGE_VALUE, LinkId, MAX_FREEING_DELTA, Millis, Output, Role};
+use crate::{DocId, Document, Gate, Kind, LinkId, Millis, Output, Role};
 
 /// This many refusals are staged at once on one link. Later ones wait in a bounded table, because the client may
 /// never read the frames.
 const MAX_TOLD: usize = 256;
 /// How many messages wait for one link, or for the shell.
 const MAX_WAITING: usize = 4096;
-/// The start of the reason in a Refused frame, if the edits are withheld because of their timestamps or otherwise.
-const CLOCK_SKEW: &str = "clock skew: ";
-pub(crate) const WITHHELD: &str = "withheld: ";
 
 /// Why a daemon does not accept the edits of a peer. See [`Node::withholding`](crate::Node::withholding).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,14 +50,6 @@ impl Withholding {
             format!("their timestamps are {seconds} seconds ahead of its clock, so they are held back");
         Withholding { is_clock_skew: true, reason }
     }
-}
-
-/// A Refused frame, with as much of the reason as fits.
-pub(super) fn refused_frame(name: DocId, mut reason: String) -> Frame {
-    while reason.len() > MAX_LABEL {
-        reason.pop();
-    }
-    Frame::Refused { name, reason }
 }
 
 /// What to do with a delta that a gate has been asked about.
@@ -96,18 +87,10 @@ impl LinkWithholding {
         }
     }
 
-    /// Records that the peer cannot read this version of a document, which it does not say itself. Returns the reason.
-    pub(crate) fn record_unreadable(&mut self, doc: &DocId, version: &VersionVector) -> String {
-        let reason = "the peer runs an older version that cannot read a document with moves; upgrade it";
-        let why = Withholding { is_clock_skew: false, reason: reason.to_owned() };
-        self.received.insert(doc.clone(), (why, version.clone()));
-        reason.to_owned()
-    }
-
     pub(crate) fn stage(&mut self, wire: &mut Wire) {
         if let Some((name, why)) = self.to_send.pop_first() {
-            let prefix = if why.is_clock_skew { CLOCK_SKEW } else { WITHHELD };
-            wire.stage(&refused_frame(name, format!("{prefix}{}", why.reason)));
+            let cause = if why.is_clock_skew { Cause::ClockSkew } else { Cause::Withheld };
+            wire.stage(&Frame::Refused(RefusedFrame::new(name, cause, why.reason)));
         }
     }
 }
@@ -127,25 +110,20 @@ impl Link {
     /// Records and reports that a daemon does not take this node's edits to a document.
     pub(crate) fn handle_refused<D: Document>(
         &mut self,
-        doc: DocId,
-        reason: &str,
+        RefusedFrame { name: doc, cause, reason }: RefusedFrame,
         docs: &Docs<D>,
         unreported: &mut Unreported,
         outputs: &mut Outputs,
     ) {
         let version = docs.get(&doc).map(|slot| slot.version().clone());
         let Some(version) = version.filter(|_| self.handshake.is_daemon()) else { return };
-        if self.docs.get(&doc).is_some_and(|state| state.is_unreadable()) {
-            return; // this has been reported, with a reason that names the remedy
-        }
         let is_new = self.why_withheld(&doc).is_none();
-        let withheld = reason.strip_prefix(CLOCK_SKEW).or_else(|| reason.strip_prefix(WITHHELD));
         let why = Withholding {
-            is_clock_skew: reason.starts_with(CLOCK_SKEW),
-            reason: format!("the daemon does not accept the edits: {}", withheld.unwrap_or(reason)),
+            is_clock_skew: cause == Cause::ClockSkew,
+            reason: format!("the daemon does not accept the edits: {reason}"),
         };
         self.withholding.received.insert(doc.clone(), (why.clone(), version));
-        if withheld.is_none() {
+        if cause == Cause::Lasting {
             outputs.push_back(Output::Refused { link: self.id(), doc, reason: why.reason });
         } else if is_new && unreported.len() < MAX_WAITING {
             unreported.push_back((self.id(), doc, why));
@@ -256,7 +234,7 @@ impl Link {
         if !self.docs.is_refused(doc) {
             let reason = reason.to_string();
             if self.docs.refused() < MAX_TOLD {
-                self.wire.stage(&refused_frame(doc.clone(), reason));
+                self.wire.stage(&Frame::Refused(RefusedFrame::new(doc.clone(), Cause::Lasting, reason)));
             } else {
                 self.withholding.tell(doc, Withholding { is_clock_skew: false, reason }, our_role);
             }

@@ -17,7 +17,7 @@ use crate::docs::pending::Buffered;
 use crate::docs::slot::ApplyResult;
 use crate::docs::tombstone::is_common;
 use crate::link::withholding::Verdict;
-use crate::link::{Capabilities, Fault, Link};
+use crate::link::{Fault, Link};
 use crate::node::Node;
 use crate::{DocId, Document, Kind, LinkId, MAX_LOCAL_WRITERS, Millis, OpenError, Output, Role};
 
@@ -495,8 +495,7 @@ impl<D: Document> Node<D> {
             return; // see `PendingBudget::handle_link_down`
         }
         let Some(pending) = slot.pending() else { return };
-        let atomic_link =
-            self.links.get_mut(&id).filter(|link| atomic && link.handshake.supports(Capabilities::ATOMIC));
+        let atomic_link = self.links.get_mut(&id).filter(|_| atomic);
         // With atomic delivery no dependency is on its way, and later deltas must not overtake this one.
         let dropped = if in_transit || atomic_link.is_none() {
             self.pending.push(pending, buffered, in_transit)

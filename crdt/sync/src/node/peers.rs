@@ -3,8 +3,8 @@
 use crdt_core::{ReplicaId, VersionVector};
 
 use crate::ack_query::QueryTarget;
+use crate::link::Link;
 use crate::link::withholding::Withholding;
-use crate::link::{Capabilities, Link};
 use crate::node::Node;
 use crate::{DocId, Document, Interest, Kind, LinkId, Millis, PeerInfo, Role, Traffic};
 
@@ -118,14 +118,6 @@ impl<D: Document> Node<D> {
         link.transfers.receiving().is_some()
             || link.summaries.awaits_any()
             || missing.any(|(doc, _)| self.config.interest.includes(doc) && link.scope.may_write(doc))
-    }
-
-    /// The documents that the peer on a link has been offered and cannot read, because its version predates
-    /// [moves](Document::has_moves).
-    pub fn unreadable_by(&self, link: LinkId) -> impl Iterator<Item = &DocId> {
-        let older = self.links.get(&link).filter(|link| !link.handshake.supports(Capabilities::MOVES));
-        let states = older.into_iter().flat_map(|link| link.docs.iter());
-        states.filter(|(_, state)| state.is_unreadable()).map(|(doc, _)| doc)
     }
 
     /// Why the daemon on a link does not accept this node's edits to a document, for as long as that lasts.

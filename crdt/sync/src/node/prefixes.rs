@@ -6,7 +6,7 @@ use crdt_core::{Delta, VersionVector};
 
 use crate::deleted_prefixes::{self, DeletedPrefixes, Fate, is_part};
 use crate::docs::tombstone::{self, GONE, REUSED};
-use crate::link::withholding::WITHHELD;
+use crate::frame::refused::{Cause, RefusedFrame};
 use crate::node::Node;
 use crate::{DocId, Document, Kind, LinkId, Millis, Output};
 
@@ -67,7 +67,7 @@ impl<D: Document> Node<D> {
         self.links.for_each_wanting(id, None, |link| {
             link.drop_doc(id);
             // Under steady writing, a link is never idle, and both sides would keep the dead names in its dictionary.
-            link.shrink_dictionary();
+            link.wire.shrink_dictionary();
             link.digests.expedite(soon);
             self.progress.forget(link.id(), [id]);
         });
@@ -147,18 +147,13 @@ impl<D: Document> Node<D> {
     }
 
     /// Deletes an app's copy of a document whose prefix a daemon has deleted.
-    pub(super) fn handle_notice(&mut self, now: Millis, id: LinkId, doc: &DocId, reason: &str) {
+    pub(super) fn handle_notice(&mut self, now: Millis, id: LinkId, notice: RefusedFrame) {
+        let doc = &notice.name;
         let Some(link) = self.links.get_mut(&id).filter(|link| link.handshake.is_daemon()) else { return };
         if crate::Deleted::is_name_reused(self.docs.version(doc)) && link.docs.get(doc).is_some() {
             // The app has reused the name, which the daemon does not accept before the whole prefix is reused.
-            let reason = format!("{WITHHELD}{reason}");
-            return link.handle_refused(
-                doc.clone(),
-                &reason,
-                &self.docs,
-                &mut self.withheld,
-                &mut self.outputs,
-            );
+            let withheld = RefusedFrame { cause: Cause::Withheld, ..notice };
+            return link.handle_refused(withheld, &self.docs, &mut self.withheld, &mut self.outputs);
         }
         match self.docs.kind(doc) {
             None if !self.config.interest.includes(doc) => {}

@@ -4,11 +4,12 @@ use crdt_core::codec::Reader;
 use crdt_core::{ApplyError, VersionVector};
 
 use crate::ack_query::Question;
+use crate::frame::refused::Cause;
 use crate::frame::version::{Body, Subject, Summary, VersionFrame};
 use crate::frame::{AGE_STEP, BATCH_BYTES, Entry, Frame, Hello};
 use crate::link::broadcasts::Broadcast;
 use crate::link::cadence::Cadence;
-use crate::link::leftovers::NOTICE;
+use crate::link::gossip::atomic::MAX_ATOMIC_TRANSFER;
 use crate::link::scope::Forbidden;
 use crate::link::{Fault, Reported};
 use crate::node::Node;
@@ -85,17 +86,14 @@ impl<D: Document> Node<D> {
                 link.decisions.handle_decided(ours);
                 self.has_new_decisions = true;
             }
-            Frame::Refused { name, reason } if config.role == Role::Client && reason.starts_with(NOTICE) => {
-                self.handle_notice(now, id, &name, &reason)
+            Frame::Refused(refused) if refused.cause != Cause::DeletedPrefix => {
+                link.handle_refused(refused, docs, &mut self.withheld, outputs)
             }
-            Frame::Refused { reason, .. }
-                if !D::IS_CLIENT_ONLY && link.handshake.is_daemon() && reason.starts_with(NOTICE) =>
-            {
+            Frame::Refused(notice) if config.role == Role::Client => self.handle_notice(now, id, notice),
+            Frame::Refused(_) if !D::IS_CLIENT_ONLY && link.handshake.is_daemon() => {
                 link.leftovers.handle_notice()
             }
-            Frame::Refused { name, reason } => {
-                link.handle_refused(name, &reason, docs, &mut self.withheld, outputs)
-            }
+            Frame::Refused(_) => {} // only daemons know of deleted prefixes
             Frame::DefineDoc { kind, name } => link.wire.handle_define_doc(name, kind, config.lane)?,
             Frame::DefineReplica(replica) => link.wire.handle_define_replica(replica)?,
             Frame::ResetDictionary => link.wire.handle_reset_dictionary(),
@@ -127,7 +125,7 @@ impl<D: Document> Node<D> {
                 self.handle_comparison(now, id, frame);
             }
             Frame::Reconcile(_) => self.handle_comparison(now, id, frame),
-            Frame::Cells { from, cells } => link.handle_cells(from, &cells, docs, config, outputs)?,
+            Frame::Cells { from, cells } => link.handle_cells(from, &cells, docs, config)?,
             Frame::RequestCells { from, count } => link.handle_request_cells(from, count, docs, config),
             Frame::Cursor(position) => {
                 self.cursors.handle_cursor(link, position, &self.pending, &self.clock_skew)
@@ -240,7 +238,7 @@ impl<D: Document> Node<D> {
     ) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(index)?;
-        let total = usize::try_from(total).ok().filter(|total| *total <= link.max_transfer());
+        let total = usize::try_from(total).ok().filter(|total| *total <= MAX_ATOMIC_TRANSFER);
         let total = total.ok_or("a delta exceeds the maximum transfer size")?;
         let (delta, has_changed) = link.transfers.reassemble(now, &doc, kind, total, offset, bytes)?;
         link.requests.record_progress(now);
@@ -505,9 +503,9 @@ impl<D: Document> Node<D> {
                 if !D::IS_CLIENT_ONLY && link.is_between_daemons(config) && link.digests.are_equal() {
                     progress.compact_equal(link, docs, config, outputs);
                 }
-                progress.announce_unconfirmed(link, docs, config, outputs);
+                progress.announce_unconfirmed(link, docs, config);
             }
-            Frame::Reconcile(message) => link.handle_reconcile(now, &message, docs, config, outputs),
+            Frame::Reconcile(message) => link.handle_reconcile(now, &message, docs, config),
             Frame::AckAll(digest) => progress.handle_ack_all(now, link, digest, docs, config, outputs),
             _ => {}
         }

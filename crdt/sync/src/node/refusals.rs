@@ -7,13 +7,6 @@ use crate::node::Node;
 use crate::{DocId, Document, LinkId, Millis, Role};
 
 impl<D: Document> Node<D> {
-    /// Makes this daemon keep asking another daemon for a document whose deltas it refuses. The pause between two requests
-    /// starts at a second, and doubles up to an hour. By default it asks only once more, and then gives the document up for
-    /// as long as the link lasts.
-    pub fn keep_retrying(&mut self) {
-        self.keeps_retrying = true;
-    }
-
     /// How many deltas of other daemons this daemon has refused, other than for their type or format. Daemons that work
     /// correctly never cause that.
     pub fn refused_deltas(&self) -> u64 {
@@ -63,9 +56,7 @@ impl<D: Document> Node<D> {
             return;
         }
         self.refused_deltas += 1;
-        if self.keeps_retrying || !link.docs.has_failed(doc) {
-            link.pause(now, doc, error.to_string(), &mut self.outputs);
-        }
+        link.pause(now, doc, error.to_string(), &mut self.outputs);
     }
 
     /// Accepts a document again from the daemons whose events have all arrived by now.

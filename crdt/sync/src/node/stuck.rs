@@ -5,7 +5,7 @@ use crate::link::peer_doc::PeerDocState;
 use crate::node::Node;
 use crate::{DocId, Document, Kind, LinkId};
 
-const TOO_LARGE: &str = "not sent: the document or one of its edits exceeds the limits of the peer";
+const TOO_LARGE: &str = "not sent: the document or one of its edits exceeds the maximum transfer size";
 const WE_MAY_NOT_WRITE: &str = "not sent: it was edited here, but the peer lets this side only read it";
 const PEER_MAY_NOT_WRITE: &str = "the peer has edits that are not here, but may only read the document";
 const HELD_BACK: &str =

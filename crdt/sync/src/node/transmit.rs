@@ -1,8 +1,8 @@
 //! Fills outgoing messages, by running the [tasks](crate::link::tasks) of a link in order of priority.
 
+use crate::link::Fault;
 use crate::link::tasks::Task;
 use crate::link::transfer::FRAGMENT_BYTES;
-use crate::link::{Capabilities, Fault};
 use crate::node::Node;
 use crate::{DocId, Document, Interest, LinkId, Millis};
 
@@ -46,6 +46,13 @@ impl<D: Document> Node<D> {
         }
     }
 
+    /// Lowers the size of the largest delta that this node sends, so that a test needs no gigabyte to reach it.
+    #[cfg(feature = "testkit")]
+    #[doc(hidden)]
+    pub fn limit_transfers(&mut self, bytes: usize) {
+        self.max_transfer = self.max_transfer.min(bytes);
+    }
+
     /// Names the documents that go before the rest of a backlog, on all links that come up after this call.
     pub fn send_first(&mut self, docs: Interest) {
         self.priority = docs.into();
@@ -77,10 +84,7 @@ impl<D: Document> Node<D> {
                 break;
             }
             // The dictionary is reset between senders, because a frame must not mix old and new indices.
-            if link.wire.is_dictionary_full(self.progress.max_names(link, &self.config))
-                && link.handshake.supports(Capabilities::DICTIONARY_RESET)
-                && link.has_work()
-            {
+            if link.wire.is_dictionary_full(self.progress.max_names(link, &self.config)) && link.has_work() {
                 link.wire.reset_dictionary();
             }
             if link.handshake.has_work() {
@@ -154,7 +158,7 @@ impl<D: Document> Node<D> {
                 }
             }
             Task::LoadDirty => link.load_dirty(docs, outputs),
-            Task::AnnounceDifferences => link.announce_differences(now, docs, config, outputs),
+            Task::AnnounceDifferences => link.announce_differences(now, docs, config),
             Task::Fragment => link.stage_fragment()?,
             Task::Large => {
                 if let Some(doc) = link.queue.next_large() {
@@ -167,10 +171,10 @@ impl<D: Document> Node<D> {
     }
 
     fn stage_have(&mut self, now: Millis, id: LinkId, doc: DocId) -> Result<(), Fault> {
-        let Node { config, outputs, docs, links, progress, .. } = self;
+        let Node { config, docs, links, progress, .. } = self;
         let Some(link) = links.get_mut(&id).filter(|_| !docs.is_erased(&doc)) else { return Ok(()) };
         let is_owed_ack = |doc: &DocId| progress.is_ack_owed(doc, id);
-        if let Some(doc) = link.stage_have(now, doc, docs, &config.interest, is_owed_ack, outputs)? {
+        if let Some(doc) = link.stage_have(now, doc, docs, &config.interest, is_owed_ack)? {
             progress.compact(link, &doc, docs, config);
         }
         Ok(())
@@ -178,13 +182,16 @@ impl<D: Document> Node<D> {
 
     fn stage_delta(&mut self, now: Millis, id: LinkId, doc: &DocId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id).filter(|_| !self.docs.is_erased(doc)) else { return Ok(()) };
-        if !link.scope.accepts_name(doc) {
-            self.outputs.extend(link.scope.hide(id, doc));
-            return Ok(());
-        }
         let announce_at = link.cadence.next_announcement(now, self.config.have_interval, &mut self.rng);
         let was_sending = link.transfers.is_sending();
-        let staged = link.stage_delta(doc, announce_at, self.config.role, &mut self.docs, &mut self.outputs);
+        let staged = link.stage_delta(
+            doc,
+            announce_at,
+            self.config.role,
+            self.max_transfer,
+            &mut self.docs,
+            &mut self.outputs,
+        );
         let Some(result) = staged else { return Ok(()) };
         self.progress.record_sent(link, doc, &self.config);
         if link.wire.has_staged() || link.transfers.is_sending() {

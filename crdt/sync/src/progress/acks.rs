@@ -58,10 +58,7 @@ impl Progress {
         let Some(doc) = link.acks.next_doc() else { return Ok(()) };
         let Some(slot) = docs.get(&doc) else { return Ok(()) };
         link.infer_version(&config.interest, &doc, slot.version(), &[]);
-        // An older peer is told only about the writers that it can hold.
-        let reduced = (!link.accepts_writers(slot.durable()))
-            .then(|| slot.durable().meet(link.docs.entry(&doc).reported()));
-        let durable = reduced.as_ref().unwrap_or(slot.durable());
+        let durable = slot.durable();
         let Some(entries) = link.docs.entry(&doc).next_ack(durable) else { return Ok(()) };
         let index = link.doc_index(&doc, slot.kind())?;
         if !link.stage_summary(index, Subject::Ack, durable, &entries) {
@@ -120,7 +117,7 @@ impl Progress {
         if link.handle_equal_ack(now, outputs) {
             self.acknowledge_equal(now, link, digest, docs, config, outputs);
         }
-        link.shrink_dictionary();
+        link.wire.shrink_dictionary();
         for doc in link.scope.shared_docs(docs, &config.interest) {
             self.unconfirmed.remove(&doc);
             let Some(slot) = docs.get(&doc) else { continue };
@@ -201,7 +198,7 @@ impl Progress {
             if link.is_idle()
                 && let Some(dropped) = link.docs.drop_inferable(ours, &link.scope)
             {
-                link.shrink_dictionary();
+                link.wire.shrink_dictionary();
                 self.forget(link.id(), &dropped);
             }
             return true;
@@ -221,19 +218,13 @@ impl Progress {
 
     /// Announces some documents whose edits this client sent on an earlier link without getting an Ack. If
     /// the peer has these edits, the documents do not differ, and nothing else would bring them up.
-    pub(crate) fn announce_unconfirmed<D: Document>(
-        &self,
-        link: &mut Link,
-        docs: &Docs<D>,
-        config: &Config,
-        outputs: &mut Outputs,
-    ) {
+    pub(crate) fn announce_unconfirmed<D: Document>(&self, link: &mut Link, docs: &Docs<D>, config: &Config) {
         let is_due = |doc: &&DocId| {
             link.scope.wants(doc) && link.docs.get(doc).is_none_or(|state| !state.is_have_sent())
         };
         let due: Vec<DocId> = self.unconfirmed.iter().filter(is_due).take(MAX_UNCONFIRMED).cloned().collect();
         for doc in due {
-            link.announce_difference(&doc, docs, config, outputs);
+            link.announce_difference(&doc, docs, config);
         }
     }
 }

@@ -54,7 +54,7 @@ fn a_ring_loses_nothing_when_a_link_breaks_during_a_burst() {
 }
 
 #[test]
-fn broadcasts_go_only_to_current_daemons_that_carry_and_may_read_the_document() {
+fn broadcasts_go_only_to_daemons_that_carry_and_may_read_the_document() {
     let other = Interest { prefixes: vec!["b/".into()], names: vec![] };
     let mut net = Net::daemons(3, &[(0, 1), (2, 0)]);
     net.cut(1);
@@ -71,12 +71,6 @@ fn broadcasts_go_only_to_current_daemons_that_carry_and_may_read_the_document() 
     net.peers[4].node.broadcast(&message(4, 1, 1));
     net.run(1_000);
     assert_eq!([0, 1, 2, 3, 4].map(|peer| received(&mut net, peer).len()), [0, 1, 0, 0, 0]);
-
-    let mut net = Net { legacy: true, ..Net::new() }.with_daemons(2, &[(0, 1)]);
-    net.run(1_000);
-    net.peers[0].node.broadcast(&message(0, 1, 1));
-    net.run(1_000);
-    assert_eq!(received(&mut net, 1), []);
 }
 
 #[test]

@@ -7,12 +7,9 @@ use crate::toy::{LATER, ORPHAN, REFUSED, UNFINISHED};
 
 const HOUR: u64 = 3_600_000;
 
-/// Daemons that are in sync, and that never give a document up.
+/// Daemons that are in sync.
 fn daemons(n: usize, edges: &[(usize, usize)]) -> Net {
     let mut net = Net::daemons(n, edges);
-    for peer in &mut net.peers {
-        peer.node.keep_retrying();
-    }
     net.edit(0, "note", b"x");
     net.run(1_000);
     net
@@ -44,9 +41,7 @@ fn reports(net: &Net, peer: usize) -> usize {
 /// Regression test: one refused delta ended the document for as long as the link lasted.
 #[test]
 fn a_refused_document_is_requested_again_at_once() {
-    let mut net = Net::daemons(2, &[(0, 1)]);
-    net.edit(0, "note", b"x");
-    net.run(1_000);
+    let mut net = daemons(2, &[(0, 1)]);
     net.edit(0, "note", UNFINISHED);
     net.run(1);
     // This delta is on the line when the first one is refused.
@@ -96,6 +91,22 @@ fn a_delta_that_is_really_bad_is_sent_ever_more_seldom() {
     net.run(1_000);
     net.assert_converged(&["note"]);
     assert_nothing_is_stuck(&net);
+}
+
+/// A client gets another chance when it reconnects, so neither end of its link asks again.
+#[test]
+fn a_refused_delta_is_not_requested_again_on_the_link_of_a_client() {
+    for (sender, receiver) in [(0, 1), (1, 0)] {
+        let mut net = daemons(1, &[]);
+        let app = net.add(Role::Client, crdt::sync::Interest::everything());
+        net.connect(app, 0, 5);
+        net.run(1_000);
+        let sent = |net: &Net| net.peers[sender].node.links().next().unwrap().2.deltas_out;
+        let before = sent(&net);
+        net.edit(sender, "note", REFUSED);
+        net.run(HOUR);
+        assert_eq!((sent(&net) - before, reports(&net, receiver)), (1, 1), "from {sender}");
+    }
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! When a client learns that it has caught up, in the cases that the simulator does not have: browsers, which may ignore
-//! documents, and daemons of earlier releases.
+//! documents, and digests that do not arrive.
 
 use std::collections::VecDeque;
 
@@ -151,9 +151,9 @@ impl Pair {
     }
 }
 
-/// Such a daemon answers only the first equal digest with one of its own, and later ones with AckAll.
+/// An AckAll shows as much as an equal digest does.
 #[test]
-fn a_client_catches_up_with_an_earlier_daemon_whose_digests_were_all_outdated() {
+fn a_client_catches_up_with_a_daemon_whose_digests_were_all_outdated() {
     let mut pair = Pair::new(3);
     pair.keep_typing(Pair::edit_in_browser);
     pair.browser.max_digests = pair.browser.digests_received;

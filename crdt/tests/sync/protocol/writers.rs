@@ -89,26 +89,6 @@ fn large_versions_converge_while_links_break_and_everyone_writes() {
     net.assert_converged(&["aged"]);
 }
 
-#[test]
-fn an_older_peer_can_still_send_its_edits_to_a_document_with_too_many_writers() {
-    let mut net = Net { legacy: true, ..Net::new() }.with_daemons(2, &[(0, 1)]);
-    net.edit(1, "crowded", b"x");
-    net.run(1_000);
-    let (doc, now): (DocId, _) = ("crowded".parse().unwrap(), net.now);
-    net.cut(0);
-    net.peers[0].node.apply(now, &doc, Kind(7), &events(0, 66_000)).unwrap();
-    net.drain(0);
-    net.edit(1, "crowded", b"y");
-    net.edit(0, "other", b"z");
-    net.heal(0);
-    net.run(2_000);
-    net.assert_converged(&["other"]);
-    assert_eq!((net.version(0, "crowded").get(id(1, 0)), net.version(1, "crowded").len()), (2, 1));
-    assert!(net.peers[1].node.lacks(net.link(0, 1)));
-    let refused = |output: &&Output| matches!(output, Output::Refused { .. });
-    assert_eq!(net.peers[0].outputs.iter().filter(refused).count(), 1);
-}
-
 /// At the limit, existing writers continue, new ones are refused, and the document can still be deleted.
 #[test]
 #[ignore = "takes minutes in a debug build"]
@@ -141,13 +121,14 @@ fn release_only_a_document_with_all_the_writers_it_may_have_goes_on() {
     assert_eq!(net.peers[1].node.kind(&doc), Some(Kind::DELETED));
 }
 
-/// Regression test: a delta that is too large for a peer without large transfers ended the link, again and again.
+/// Regression test: a delta that is too large for a transfer ended the link, again and again.
 #[test]
 fn an_oversized_delta_is_refused_once_without_closing_the_link() {
-    let mut net = Net { legacy: true, ..Net::new() }.with_daemons(2, &[(0, 1)]);
+    let mut net = Net::daemons(2, &[(0, 1)]);
+    net.peers[0].node.limit_transfers(1 << 20);
     net.edit(0, "large", b"x");
     net.run(1_000);
-    net.edit(0, "large", &vec![7; 65 << 20]);
+    net.edit(0, "large", &vec![7; 2 << 20]);
     net.edit(0, "small", b"x");
     net.run(3_000);
     net.assert_converged(&["small"]);

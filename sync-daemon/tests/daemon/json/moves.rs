@@ -2,7 +2,7 @@
 
 use crdt::Replicated;
 use crdt::doc::{AnyDoc, Expand};
-use crdt::sync::{Document, Kind};
+use crdt::sync::Kind;
 use fastrand::Rng;
 use serde_json::{Value, json};
 use sync_daemon::internal::content::json::{
@@ -125,7 +125,7 @@ fn only_a_document_without_moves_gets_a_copy_that_counts_for_quotas() {
             true
         };
         write_if(&mut doc, 2, &edit, &JsonOptions::default(), &mut admit).unwrap();
-        assert_eq!(doc.has_moves(), has_moves);
+        assert_eq!(doc.as_doc().unwrap().has_moves(), has_moves);
     }
 }
 

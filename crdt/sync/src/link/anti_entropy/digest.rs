@@ -7,11 +7,10 @@ use crdt_core::codec::{Encode, Writer};
 use crate::docs::Docs;
 use crate::frame::{Digest, Frame};
 use crate::index::{Item, VersionHash};
-use crate::link::handshake::Handshake;
+use crate::link::Wire;
 use crate::link::leftovers::Leftovers;
 use crate::link::scope::Scope;
 use crate::link::summaries::MAX_LISTED;
-use crate::link::{Capabilities, Wire};
 use crate::{Config, DocId, Document, Kind, Millis};
 
 /// How many frames of a peer may wait for a scoped index. Dropping more is harmless, because the next round
@@ -181,24 +180,20 @@ impl DigestExchange {
 /// `leftovers` as if they were here.
 pub(crate) fn digest<D: Document>(
     scope: &Scope,
-    handshake: &Handshake,
     leftovers: Option<&Leftovers>,
     docs: &mut Docs<D>,
     config: &Config,
 ) -> [u8; 16] {
     let ours = &config.interest;
     // The digest identifies which documents it covers, because an interest may change while it is in flight.
-    let is_scoped = handshake.supports(Capabilities::SCOPED_DIGESTS) && !scope.shares_all(ours);
-    let covered = if is_scoped { scope.accepted_names(ours.meet(scope.interest())).fingerprint() } else { 0 };
-    let hidden = scope.hidden().filter(|doc| ours.includes(doc));
-    let hidden: Vec<Item> = hidden.filter_map(|doc| docs.item(doc)).collect();
+    let covered = if scope.shares_all(ours) { 0 } else { ours.meet(scope.interest()).fingerprint() };
     let leftovers = leftovers.filter(|_| !D::IS_CLIENT_ONLY).into_iter().flat_map(Leftovers::iter);
     let leftovers =
         leftovers.filter(|(doc, _, version)| !version.is_empty() && ours.includes(doc) && scope.wants(doc));
     let [first, second] = match docs.index_for(scope.compared(config)) {
         Some(index) => {
             let added = leftovers.map(|(doc, kind, version)| Item::new(doc, kind, VersionHash::of(version)));
-            [index.fingerprint_with(&Vec::from_iter(added), &hidden), covered]
+            [index.fingerprint_with(&Vec::from_iter(added), &[]), covered]
         }
         None => {
             let shared = scope.shared_docs(docs, ours);
@@ -211,20 +206,20 @@ pub(crate) fn digest<D: Document>(
                 }
                 all.sort_by_key(|(doc, ..)| *doc);
             }
-            hash_each(&all, covered, handshake.supports(Capabilities::SUMMARIES))
+            hash_each(&all, covered)
         }
     };
     (u128::from(first) << 64 | u128::from(second)).to_be_bytes()
 }
 
 /// Hashes the shared documents one by one, for links that share too few to keep an index.
-fn hash_each(shared: &[(&DocId, Kind, &VersionVector)], covered: u64, summarizes: bool) -> [u64; 2] {
+fn hash_each(shared: &[(&DocId, Kind, &VersionVector)], covered: u64) -> [u64; 2] {
     let mut hashes = [0xcbf2_9ce4_8422_2325u64, 0x6c62_272e_07bb_0142 ^ covered];
     for (doc, kind, version) in shared.iter().filter(|(.., version)| !version.is_empty()) {
         let mut w = Writer::new();
         w.str(doc.as_str());
         w.u8(kind.0);
-        if summarizes && version.len() > MAX_LISTED {
+        if version.len() > MAX_LISTED {
             w.raw(&version.fingerprint().to_be_bytes());
         } else {
             version.encode(&mut w);

@@ -11,7 +11,7 @@
 
 use crdt_core::{Delta, VersionVector};
 
-/// The largest transfer between peers that support atomic delivery, in bytes.
+/// The largest transfer on a link, in bytes. It must hold a whole document that needs atomic delivery.
 pub(crate) const MAX_ATOMIC_TRANSFER: usize = 1 << 30;
 
 /// The events that a peer sent and that were dropped here, for example because too many deltas waited for the

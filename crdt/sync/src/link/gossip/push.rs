@@ -8,7 +8,6 @@ use crdt_core::Span;
 use crate::docs::tombstone::is_common;
 use crate::docs::{DocSlot, Docs, events};
 use crate::io::Outputs;
-use crate::link::summaries::MAX_WRITERS_OF_OLDER_PEERS;
 use crate::link::transfer::Transfer;
 use crate::link::{Capabilities, Fault, Link};
 use crate::{DocId, Document, Kind, Millis, Output, Role};
@@ -26,24 +25,16 @@ impl Link {
         doc: &DocId,
         announce_at: Millis,
         our_role: Role,
+        max_transfer: usize,
         docs: &mut Docs<D>,
         outputs: &mut Outputs,
     ) -> Option<Result<(), Fault>> {
-        let link = self.id();
-        let mut report = |reason| outputs.push_back(Output::Refused { link, doc: doc.clone(), reason });
         // Encoding a snapshot measures the document again.
         docs.update(doc, |slot| {
-            if !self.accepts_writers(slot.version()) && self.scope.wants(doc) && self.docs.entry(doc).mark_too_large() {
-                report(format!(
-                    "not sent: the peer runs an older version that limits a document to {MAX_WRITERS_OF_OLDER_PEERS} writers"
-                ));
-            }
-            let was_unreadable = self.docs.entry(doc).is_unreadable();
-            if !self.push(slot, doc, announce_at, our_role)? {
-                report("not sent: the peer lacks a change that exceeds the maximum transfer size".to_owned());
-            }
-            if !was_unreadable && self.docs.entry(doc).is_unreadable() {
-                report(self.withholding.record_unreadable(doc, slot.version()));
+            if !self.push(slot, doc, announce_at, our_role, max_transfer)? {
+                let reason =
+                    "not sent: the peer lacks a change that exceeds the maximum transfer size".to_owned();
+                outputs.push_back(Output::Refused { link: self.id(), doc: doc.clone(), reason });
             }
             Ok(())
         })
@@ -100,18 +91,18 @@ impl Link {
     }
 
     /// Sends the peer what it lacks of a document, except the events of authors that it has pruned, which are
-    /// announced at `announce_at`. Returns `false` if the delta is too large for the link.
+    /// announced at `announce_at`. Returns `false` if the delta has more than `max_transfer` bytes.
     fn push<D: Document>(
         &mut self,
         slot: &mut DocSlot<D>,
         doc: &DocId,
         announce_at: Millis,
         our_role: Role,
+        max_transfer: usize,
     ) -> Result<bool, Fault> {
-        let max_transfer = self.max_transfer();
         let ignores_tree = !D::IS_CLIENT_ONLY && self.must_overtake(doc);
         let state = self.docs.entry(doc);
-        if !self.scope.wants(doc) || state.is_stopped() {
+        if !self.scope.wants(doc) || state.is_too_large() {
             return Ok(true);
         }
         if !state.has_version() {
@@ -162,7 +153,6 @@ impl Link {
             return Ok(true);
         };
 
-        let is_unreadable = !self.handshake.supports(Capabilities::MOVES) && resident.doc.has_moves();
         let (known, step) = state.next_step();
         let sends_compact = !D::IS_CLIENT_ONLY && our_role == Role::Daemon && self.handshake.reads_compact();
         let max_compact = if self.handshake.is_daemon() { MAX_COMPACT_FOR_DAEMON } else { max_transfer };
@@ -177,10 +167,10 @@ impl Link {
         let goes_whole = self.handshake.wants_authors() || resident.doc.authors().is_none();
         let delta = if goes_whole { delta } else { resident.delta_cache.without_authors(delta) };
         // The events matter more than their history, so that is left out if the link cannot carry it.
-        let carries_all =
-            self.handshake.supports(Capabilities::HISTORY) && !delta.is_larger_than(max_transfer);
-        let delta =
-            if carries_all { delta } else { D::without_history(kind, &delta).map_or(delta, Arc::new) };
+        let delta = match delta.is_larger_than(max_transfer) {
+            true => D::without_history(kind, &delta).map_or(delta, Arc::new),
+            false => delta,
+        };
         let delta = match may_have_runs && self.handshake.supports(Capabilities::RUNS) {
             true => resident.delta_cache.with_runs(delta, |delta| D::with_runs(kind, delta)),
             false => delta,
@@ -189,8 +179,7 @@ impl Link {
             return Ok(true);
         }
         let is_last_step = has_all_authors && events(&delta.spans) >= missing_events;
-        let has_more_steps = has_all_authors && !is_last_step;
-        if has_more_steps {
+        if has_all_authors && !is_last_step {
             self.queue.push_backlog(doc);
         }
         let transfer_bytes = self.transfers.outgoing().map_or(0, |transfer| transfer.len());
@@ -217,9 +206,6 @@ impl Link {
             state.record_sent_all(slot.version());
         }
         state.record_sent(&delta.spans);
-        if is_unreadable {
-            state.record_unreadable(has_more_steps);
-        }
         state.set_caught_up(is_last_step.then_some(total));
         Ok(true)
     }

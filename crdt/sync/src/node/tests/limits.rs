@@ -207,7 +207,7 @@ fn stalled_transfers_are_dropped_before_active_ones() {
     let mut node = met(0);
     node.config.lane = Some(Lane { number: 0, of: 8 });
     let doc = Frame::DefineDoc { kind: Kind::DOC, name: "a".parse().unwrap() }.to_bytes();
-    for link in (2..=70).map(LinkId) {
+    for link in (2..=140).map(LinkId) {
         link_up(&mut node, link);
         node.handle(0, Input::Frame { link, bytes: doc.clone() });
         fragment(&mut node, link.0, link, 0, 1_000_000);
@@ -216,7 +216,8 @@ fn stalled_transfers_are_dropped_before_active_ones() {
     (0..100).for_each(|n| fragment(&mut node, 100 + n as u64, LinkId(1), n * 65_536, 65_536));
     assert!(node.links.contains_key(&LinkId(1)) && node.links.iter().count() < stalled);
     let kept = node.links.values().filter_map(|link| link.transfers.incoming()).map(|part| part.len());
-    assert!(kept.sum::<usize>() <= MAX_TRANSFER);
+    // The largest transfer comes on top of the lane's limit.
+    assert!(kept.sum::<usize>() <= 2 * MAX_TRANSFER);
 }
 
 /// Regression test: all were requested at once, each with a scan of all links.

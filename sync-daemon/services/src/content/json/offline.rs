@@ -31,7 +31,7 @@ pub fn write_on(
     };
     base.set_author(free_author(author, [&before, doc.version()], options));
 
-    let options = &options.clone().merging_into_moves(doc.has_moves());
+    let options = &options.clone().merging_into_moves(doc.as_doc().is_some_and(crdt::Doc::has_moves));
     let mut original = copy(base)?;
     write_if(base, now, edit, options, admit)?;
     if *base.version() == before {
