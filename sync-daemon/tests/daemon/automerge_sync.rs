@@ -9,11 +9,11 @@ use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT, ReadDoc};
 use crdt::automerge::repo::Ephemeral;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind};
+use crdt::sync::{Broadcast, DocId, Kind};
 use futures_util::{SinkExt, StreamExt};
 use minicbor::Decoder;
 use minicbor::data::Type;
-use sync_daemon::internal::http;
+use sync_daemon::internal::{http, lane};
 use sync_daemon::{Grant, Peer, PeerConfig};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
@@ -324,7 +324,7 @@ async fn a_duplicate_peer_id_does_not_disconnect_its_first_user() {
     }
 }
 
-/// A client that may send messages about one document could do so for any, by naming the other one inside the message.
+/// A peer that may send messages about one document could do so for any, by naming the other one inside the message.
 #[tokio::test]
 async fn ephemeral_messages_cannot_target_another_document() {
     let first = Peer::start(daemon("n1", &[])).await.unwrap();
@@ -341,12 +341,14 @@ async fn ephemeral_messages_cannot_target_another_document() {
             count: 1,
             data: vec![1],
         };
-        let said = said.encode();
-        let value = [&(said.len() as u16).to_be_bytes()[..], &said].concat();
-        first.set_presence(within, Some(value)).await.unwrap();
-        until("presence", async || !second.presence(within).await.unwrap().is_empty()).await;
+        let broadcast = Broadcast::new(within.clone(), said.replica(), said.count, said.encode());
+        first.documents().with(within, move |driver, _| driver.broadcast(&broadcast)).await.unwrap();
     };
-    speak(&"automerge:other".parse().unwrap(), "eve").await;
+    // In one lane, the two messages keep their order.
+    let mut others = (0..).map(|n| format!("automerge:other{n}").parse().unwrap());
+    let other: DocId = others.find(|other| lane(other) == lane(&doc)).unwrap();
+    until("the link", async || !first.version(&doc).await.unwrap().is_empty()).await;
+    speak(&other, "eve").await;
     speak(&doc, "bob").await;
     let heard = loop {
         let (texts, _) = ann.hear().await.unwrap();

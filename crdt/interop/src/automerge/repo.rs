@@ -125,8 +125,8 @@ pub struct Ephemeral {
 }
 
 impl Ephemeral {
-    /// Returns a replica id derived from the author and the session, which identifies them in the document's
-    /// presence.
+    /// Returns a replica id derived from the author and the session, which identifies them as the author of a
+    /// broadcast.
     pub fn replica(&self) -> ReplicaId {
         // No text has a byte 0xff, so it is known where the first ends.
         Uuid::new_v5(&SESSIONS, &[self.author.as_bytes(), &[0xff], self.session.as_bytes()].concat()).into()

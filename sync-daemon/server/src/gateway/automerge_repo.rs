@@ -40,7 +40,6 @@ use sync_daemon_store::platform;
 use sync_daemon_store::throttle::warn_throttled;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, oneshot};
-use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::EncodedUpdate;
@@ -53,14 +52,12 @@ use guard::Guard;
 use heads::{Report, Standing};
 use inbox::Inbox;
 use notices::{Notices, is_notice};
-use rooms::{Change, SHOWN, Saved};
+use rooms::{Change, Saved};
 
 pub(crate) use rooms::Rooms;
 
 /// How many bytes all connections together may keep of changes whose dependencies are missing, and of what clients say they have.
 static WAITING: Budget = Budget::new(4 * MAX_TRANSFER);
-/// For how many authors per connection messages are also passed on as presence, for older daemons.
-const MAX_SPEAKERS: usize = 16;
 /// How often changes are checked again while they wait for the users of their actors to be found, or to leave.
 const RECHECK_EVERY: Duration = Duration::from_millis(500);
 
@@ -157,7 +154,6 @@ pub(crate) async fn serve(
         notices: Notices::default(),
         joined_as: None,
         waiting: WAITING.permit(),
-        authors: SortedMap::new(),
     };
     let mut incoming = Incoming::new(ws);
     let mut greeting = Greeting::of(Library::AutomergeRepo);
@@ -195,8 +191,6 @@ struct Client {
     joined_as: Option<String>,
     /// The permit for the memory that the client's sync state and pending changes use.
     waiting: Permit,
-    /// The authors that spoke recently over this connection, and when.
-    authors: SortedMap<ReplicaId, Instant>,
 }
 
 impl Client {
@@ -417,27 +411,16 @@ impl Client {
             return Ok(());
         }
         let documents = self.documents.clone();
-        let (doc, as_presence) = (message.doc.clone(), self.speaks_for(message.replica()));
+        let doc = message.doc.clone();
         let (rooms, from) = (Arc::clone(&self.rooms), Arc::clone(&self.inbox));
         let identity = self.identity();
         let author = identity.subject.clone().filter(|_| self.joined_as.as_ref() == Some(&message.author));
         let publish = move |driver: &mut Driver, now| {
             if rooms.peer_ids().admit(driver, &message, &identity) {
-                rooms.publish(driver, now, message, &from, author, as_presence);
+                rooms.publish(driver, now, message, &from, author);
             }
         };
         Ok(documents.with(&doc, publish).await?)
-    }
-
-    /// Whether to pass an author's presence on to other daemons. A connection may speak for several authors, as a worker does for
-    /// its tabs, but only for some at a time.
-    fn speaks_for(&mut self, author: ReplicaId) -> bool {
-        self.authors.retain(|_, at| at.elapsed() < SHOWN);
-        let fits = self.authors.len() < MAX_SPEAKERS || self.authors.contains_key(&author);
-        if fits {
-            self.authors.insert(author, Instant::now());
-        }
-        fits
     }
 
     /// Starts to search for a document that the client has asked for, unless a search is running.
