@@ -107,7 +107,8 @@ export async function reuseName(data: LocalData, name: string): Promise<boolean>
       return true
     }
     // The daemon's deletion is of another document, so the local one becomes the successor of that.
-    if (refusal?.error.message === OTHER_DELETED.message) {
+    // No other refusal has this code, and the error itself may be a copy from another tab.
+    if (refusal?.error.code === OTHER_DELETED.code) {
       copy.addNote(noteOfSuccessor(note, noSpans(), false))
       await copy.flush()
       await untilRefusalEnds(data, name)

@@ -83,7 +83,7 @@ export interface Edits {
   readonly name: string
   readonly epoch: string
   readonly delta?: Uint8Array | undefined
-  /** Takes the place of `delta` for a first download. A tab of an earlier release ignores it. */
+  /** Takes the place of `delta` for a first download. */
   readonly blocks?: Uint8Array | undefined
   readonly outbox?: Uint8Array | undefined
   readonly note?: Note | undefined

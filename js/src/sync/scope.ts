@@ -188,7 +188,7 @@ export class Scope implements Member {
       const problems = session.problemsIn(interest)
       // The error of a single document stays in its status while the next attempt is made.
       // A conflict about its name does not, because `reuseName` ends that and connects again.
-      const lasting = problems.find(({ message }) => message !== OTHER_DELETED.message)
+      const lasting = problems.find((problem) => problem !== OTHER_DELETED)
       if (permission !== Permission.Unknown) this.#error = interest.isPrefix ? undefined : lasting
       // One lane can refuse an edit before the others have greeted, while the prefix has no permission yet.
       if (permission === Permission.None) this.#leave?.({ error: FORBIDDEN, isOnPurpose: false })

@@ -5,6 +5,8 @@ import type { StatusError } from '../status.js'
 const DEFAULT_PORT = '7420'
 const PROBE_TIMEOUT_MS = 5000
 const MAX_REASON_LENGTH = 200
+/** How a daemon's answer names a full disk. It is part of the protocol, as `DISK_FULL` of the embedded store. */
+const DISK_FULL = 'the disk is full'
 
 /** Returns the URL of a daemon's `/sync` route. It accepts what the daemon's `--to` does, and a path on the page's own server. */
 export function parseServer(server: string): URL {
@@ -57,7 +59,7 @@ export function isReachable(server: URL, signal = AbortSignal.timeout(PROBE_TIME
 
 /** Whether the reason that a daemon gives for a failure is its full disk. No status or code tells that from other failures. */
 export function blamesFullDisk(reason: string): boolean {
-  return reason.includes('the disk is full')
+  return reason.includes(DISK_FULL)
 }
 
 /** Asks the health check, which needs no token. If a proxy does not pass that on, the answer is no. */

@@ -401,7 +401,7 @@ export class Session {
       case 'close':
         this.#events.onEnd({
           code: 'protocol',
-          message: `the daemon has sent an invalid message: ${event.reason}`,
+          message: `this app has closed the connection to the daemon: ${event.reason}`,
         })
         return
       case 'changed':

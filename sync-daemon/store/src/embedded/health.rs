@@ -12,6 +12,10 @@ use crdt::sync::{DocId, Kind};
 use super::Error;
 use super::recovery::quarantine::{Report, UNKNOWN};
 use super::state::lock;
+
+/// Names a full disk in the reason for a failure. The npm package looks for these words in the answers of `/readyz` and of
+/// uploads, where release 0.6.0 gives it nothing else, so they must not be reworded.
+const DISK_FULL: &str = "the disk is full";
 use crate::lanes::LANES;
 
 #[derive(Debug, Default)]
@@ -56,7 +60,7 @@ impl Health {
 
     /// The reason why the store has failed, if it has. After a full disk has room again, there is none.
     pub fn failure(&self) -> Option<String> {
-        let full = || lock(&self.full).as_ref().map(|error| format!("the disk is full: {error}"));
+        let full = || lock(&self.full).as_ref().map(|error| format!("{DISK_FULL}: {error}"));
         self.failure.get().cloned().or_else(full)
     }
 
