@@ -3,6 +3,7 @@
 
 mod golden;
 mod released;
+mod released_initial_content;
 #[path = "../support/mod.rs"]
 mod support;
 mod undo;
