@@ -11,6 +11,7 @@ mod live;
 mod live_runs;
 mod pictures;
 mod programs;
+mod released_failures;
 mod replay;
 mod running;
 mod semantics;
