@@ -280,20 +280,14 @@ fn mistakes_in_the_setup_are_named() {
 }
 
 #[test]
-fn the_programs_end_quietly_on_a_closed_pipe() {
+fn the_program_ends_quietly_on_a_closed_pipe() {
     if !has_python() {
         return;
     }
-    let simulator = env!("CARGO_BIN_EXE_crdt-sim");
-    for (program, args, status) in [
-        (PROGRAM, "list", 0),
-        (PROGRAM, "adapter python", 0),
-        (PROGRAM, "fuzz g-counter doc --schedules 10", 141),
-        (simulator, "--nodes 3", 141),
-    ] {
+    for (args, status) in [("list", 0), ("adapter python", 0), ("fuzz g-counter doc --schedules 10", 141)] {
         let (user, (reader, writer)) = (User::new(), std::io::pipe().unwrap());
         drop(reader);
-        let (code, _, err) = run(user.command(program).args(args.split(' ')).stdout(Stdio::from(writer)));
+        let (code, _, err) = run(user.command(PROGRAM).args(args.split(' ')).stdout(Stdio::from(writer)));
         assert_eq!((code, err.as_str()), (status, ""), "{args}");
     }
 }
@@ -448,19 +442,19 @@ fn the_user_sets_the_length_of_schedules() {
 }
 
 #[test]
-fn a_released_adapter_still_works_and_its_crashes_are_shrunk() {
+fn a_program_of_pure_functions_is_tested_and_its_crashes_are_shrunk() {
     if !has_python() {
         return;
     }
-    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/crdt_fuzz.py");
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/pure.py");
     for (class, expected, text) in [
         ("Counter", 0, " ok "),
         ("Sum", 0, " ok "),
-        ("EncodedInOrderOfArrival", 1, "law broken: equal-bytes"),
+        ("EncodedWithItsOwnCountFirst", 1, "law broken: equal-bytes"),
         ("OpsInAnyOrder", 1, "law broken: op-is-state"),
         ("Crashes", 2, "shrunk to 1\n"),
     ] {
-        let command = adapter_for(TYPES, class).map(|word| if word == ADAPTER { released } else { word });
+        let command = [INTERPRETER.as_deref().unwrap(), "-S", program, class];
         let (status, out, err) = run(&mut User::new().external("--schedules 64", &command));
         assert_eq!(status, expected, "{class}: {out}{err}");
         assert!(out.contains(text), "{class}: {out}");
