@@ -1,5 +1,5 @@
-//! Prints the transcripts of random sessions. `.ci/compatibility` builds this against a release and against the current
-//! code, and compares what they print.
+//! Prints the transcripts of random sessions. `.ci/compatibility` gives them to the release's build of this program,
+//! and that one's to this, so that each loads the other's files.
 //!
 //! - `transcript print FIRST_SEED SEEDS` prints sessions.
 //! - `transcript load` reads a transcript of the other build, and loads its documents.

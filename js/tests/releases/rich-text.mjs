@@ -1,5 +1,5 @@
 // Editors of this package and of a released one work on the same page. RELEASED names the folder of that package, which must use
-// this one's node_modules. `.ci/compatibility editors` builds the releases and runs this file.
+// this one's node_modules. `.ci/compatibility apps` builds the release and runs this file.
 import { pause, resetClock } from '../editors/environment.mjs'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,10 +13,8 @@ import { User } from '../editors/tiptap.mjs'
 import { seeded } from '../pages/rich-text-edits.mjs'
 
 const released = { ...await import(`${process.env.RELEASED}/dist/node.js`), ...await import(`${process.env.RELEASED}/dist/tiptap.js`) }
-/** The first release has no moves, and cannot show Tiptap's tables. */
-const isFirst = released.initializeContent === undefined
 const extensions = [Callout, ...Columns, Footnote, Sticker]
-const PAGE = `<h1>ab</h1>${bullets(p('cd') + bullets('ef'), 'gh')}<blockquote>${p('ij', 'kl')}</blockquote>${tasks('mn')}${details('o', 'p')}${columns(p('q'), p('r'))}${isFirst ? '' : table('s|t', 'u|v')}${p('w')}`
+const PAGE = `<h1>ab</h1>${bullets(p('cd') + bullets('ef'), 'gh')}<blockquote>${p('ij', 'kl')}</blockquote>${tasks('mn')}${details('o', 'p')}${columns(p('q'), p('r'))}${table('s|t', 'u|v')}${p('w')}`
 
 async function pair(t, html) {
   resetClock()
@@ -36,24 +34,20 @@ async function pair(t, html) {
   return { ada, old, exchange }
 }
 
-for (let seed = 1; seed <= Number(process.env.SEEDS ?? 10); seed++) {
+for (let seed = 1; seed <= Number(process.env.SEEDS ?? 40); seed++) {
   test(`both show the same page when they edit in turn, with seed ${seed}`, async t => {
     const { ada, old, exchange } = await pair(t, PAGE)
     const random = seeded(Math.imul(seed, 0x9e3779b1))
     const pick = items => items[random(items.length)]
     let typed = 0x4e00
     const context = { random, pick, nextCharacter: () => String.fromCodePoint(typed++), intent: { joining() {}, moving() {}, regrouped() {} } }
-    // An undo behind the other's edit is a merge, in which a release may show a container twice.
-    const commands = COMMANDS.filter(({ name }) => !(isFirst ? /undo|redo|move|table/ : /undo|redo/).test(name))
     for (let step = 0; step < 60; step++) {
-      const [user, command] = [pick([ada, ada, old]), pick(commands)]
+      const [user, command] = [pick([ada, old]), pick(COMMANDS)]
       const { shown, state: { doc } } = user
       const position = pick(caretPositions(doc).filter(position => command.isPlace(doc, position)))
       if (position === undefined || user.run('setTextSelection', position).state.selection.from !== position) continue
       command.run(user, context)
       await exchange()
-      // Some other edits need a move too.
-      if (isFirst && old.shown.includes('\u2060')) return
       assert.equal(old.shown, ada.shown, `${user === ada ? 'This package' : 'The release'}: ${command.name} at ${position} in\n${shown}\n${ada.shown}\n${old.shown}`)
     }
   })
@@ -104,10 +98,10 @@ test('the long attribute of a container outlasts the edits of the release', asyn
   await exchange()
   ada.remove('one')
   await exchange()
-  for (const user of isFirst ? [ada] : [ada, old]) assert.ok(nodesOf(user.state.doc, 'callout')[0].node.attrs.cover === cover)
+  for (const user of [ada, old]) assert.ok(nodesOf(user.state.doc, 'callout')[0].node.attrs.cover === cover)
 })
 
-test('initial content from both appears once', { skip: isFirst }, async t => {
+test('initial content from both appears once', async t => {
   const { ada: { state: { doc: page, schema } } } = await pair(t, `${PAGE}<aside cover="${'x'.repeat(5000)}">${p('<b>a</b><br><cite>b</cite>')}</aside><hr>`)
   const [own, other] = [new Doc(), new released.Doc()]
   initializeContent(own.text('body'), schema, page)

@@ -1,5 +1,5 @@
-// Edits, revocations and the console's reports cross a mesh of released and current daemons.
-// `.ci/compatibility` runs this file for the releases that have revocations.
+// Edits, revocations and the console's reports cross chains of released and current daemons, as peers and as paired devices.
+// `.ci/compatibility` runs this file.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
@@ -78,8 +78,7 @@ const CHAINS = [
   ['current', 'current', 'released', 'released'],
 ]
 
-// The tests mostly wait for the next poll of a daemon.
-describe('a chain of daemons', { concurrency: 4 }, () => {
+describe('a chain of daemons', { concurrency: 2 }, () => {
   for (const releases of CHAINS) {
     const inwards = [[0, 1], [2, 1], [3, 2]].slice(0, releases.length - 1)
     const outwards = inwards.map(link => link.toReversed())
@@ -93,11 +92,11 @@ describe('a chain of daemons', { concurrency: 4 }, () => {
         await assertConsoleShowsAll(daemons, daemons.length - 1)
       })
 
-      // A released daemon sends no reports to a paired device.
       test(`${releases.join(', ')}, which join ${direction} the second`, async t => {
         const daemons = await startMesh(t, releases, { joins: links })
         await assertConverges(daemons)
         await assertPassesRevocations(daemons)
+        await untilEach(daemons, 'finds the cluster converged', daemon => command(daemon, 'status', '--cluster').catch(() => false))
       })
     }
   }

@@ -1,9 +1,9 @@
-// A released daemon and the current one sync in both directions. `.ci/compatibility` builds the released one and runs this file.
+// The latest release's daemon and the current one sync in both directions. `.ci/compatibility` builds the former and runs this file.
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { connectRepo, openDocument } from './support/automerge.mjs'
+import { Backend } from './support/backend.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { overwrite, typeAndDelete } from './support/erasure.mjs'
 import { until } from './support/wait.mjs'
@@ -11,9 +11,6 @@ import { hocuspocus, sameState, synced, yWebsocket } from './support/yjs.mjs'
 
 const RELEASED = process.env.RELEASED_DAEMON
 assert.ok(RELEASED, 'set RELEASED_DAEMON to the path of a released daemon')
-
-/** The first releases had no pairing. */
-const canPair = spawnSync(RELEASED, ['pair', '--help']).status === 0
 
 async function startReleased(t, ...args) {
   const daemon = await Daemon.create(t)
@@ -56,7 +53,7 @@ for (const [who, listen, dial] of [['current', startReleased, Daemon.start], ['r
     for (const name of ['notes/a', 'notes/text']) await shows(both, name, undefined)
   })
 
-  test(`the ${who} daemon joins with a ticket of the other`, { skip: !canPair && 'this release cannot pair' }, async t => {
+  test(`the ${who} daemon joins with a ticket of the other`, async t => {
     const maker = await listen(t, '--pair-listen', '127.0.0.1:0')
     const joiner = await dial(t, '--pair-listen', '127.0.0.1:0')
     const ticket = await maker.command('pair', '--write', 'notes/*')
@@ -64,6 +61,21 @@ for (const [who, listen, dial] of [['current', startReleased, Daemon.start], ['r
     await maker.command('put', 'notes/a', 'maker=1')
     await joiner.command('put', 'notes/a', 'joiner=2')
     await shows([maker, joiner], 'notes/a', { maker: 1, joiner: 2 })
+  })
+
+  test(`the ${who} daemon gets a large document, and its command line works with the other`, async t => {
+    const first = await listen(t)
+    const content = Object.fromEntries(Array.from({ length: 2000 }, (_, n) => [`key${n}`, n]))
+    await new Backend(first).put('large', content)
+    await first.restart('SIGTERM')
+    const second = await dial(t, '--peer', first.url)
+    await shows([second], 'large', content)
+
+    first.binary = second.binary
+    await first.command('put', 'large', 'key7=edited')
+    await shows([second], 'large', { ...content, key7: 'edited' })
+    assert.deepEqual(await first.get('large'), { ...content, key7: 'edited' })
+    await until('the cluster has converged', () => first.command('status', '--cluster').catch(() => false), 200)
   })
 }
 

@@ -1,0 +1,3 @@
+# The changelog's upgrade steps, as far as they affect a program in the release's README, guides or examples.
+# .ci/compatibility applies them to its copy of those files, with `sed -E`. Above each command, quote its step.
+# If a sample fails and the changelog has no step for that, mend the code.
