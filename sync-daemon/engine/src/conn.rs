@@ -425,7 +425,7 @@ impl Incoming {
             let Some(inflated) = self.inflater.inflate(compressed, limit)? else { return Ok(None) };
             message = inflated.into();
         }
-        // Browsers and earlier releases have no window, so their pongs can wait behind minutes of an upload.
+        // Browsers have no window, so their pongs can wait behind minutes of an upload.
         if !self.wire.compresses() && message.len() >= FULL_MESSAGE {
             self.wire.throttle().waive_answers();
         }

@@ -119,7 +119,7 @@ impl Dialer {
     }
 
     /// The same dialer, for one target. If that is one of several daemons behind a name, it connects to no other.
-    pub fn only_for(&self, target: &Target) -> Self {
+    fn only_for(&self, target: &Target) -> Self {
         Dialer { route: target.pinned().map_or(self.route, Route::Pinned), ..self.clone() }
     }
 

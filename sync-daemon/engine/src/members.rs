@@ -8,7 +8,7 @@
 //! | `entry`, `table` | the replicated data type |
 //! | `directory` | keeps the table true to what this daemon knows, and finds out who is connected |
 //! | `sightings` | when each member was last seen |
-//! | `offers` | the table as release 0.5.0 knows it |
+//! | `offers` | takes over the addresses that release 0.5.0 has saved |
 //! | `saved` | keeps the table in the data directory or the database |
 
 mod directory;
@@ -36,7 +36,6 @@ use crate::store_handle::StoreHandle;
 use crate::tasks::Tasks;
 pub(crate) use directory::{Author, Directory, Report, Standing};
 pub(crate) use entry::{Daemon, Entries, Failure, Offered};
-pub(crate) use offers::Offer;
 pub(crate) use saved::forget;
 use saved::{HEARTBEAT_EVERY, Saved, Scope};
 

@@ -1,13 +1,13 @@
 //! [`Metrics`]: where the lanes and connections report what happens to them. A client records nothing.
 
 pub mod backlog;
-mod withheld;
+mod recent;
 
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use withheld::Withheld;
+use recent::Recent;
 
 /// Counts and times what the engine reports.
 pub trait Recorder: Debug + Send + Sync {
@@ -28,13 +28,14 @@ pub trait Recorder: Debug + Send + Sync {
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     recorder: Option<Arc<dyn Recorder>>,
-    withheld: Arc<Withheld>,
+    withheld: Arc<Recent>,
+    too_old: Arc<Recent>,
 }
 
 impl Metrics {
     /// Makes a handle that passes reports on to `recorder`.
     pub fn new(recorder: Arc<dyn Recorder>) -> Self {
-        Metrics { recorder: Some(recorder), withheld: Arc::default() }
+        Metrics { recorder: Some(recorder), ..Metrics::default() }
     }
 
     /// Counts a refusal because of a limit or a quota, such as `connections` or `quota_bytes`.
@@ -56,7 +57,17 @@ impl Metrics {
         self.recorder.iter().for_each(|recorder| recorder.delivered(took));
     }
 
-    pub(crate) fn withheld(&self) -> &Withheld {
+    /// Lists a daemon in the status that has dialed this one, and was refused because of its release.
+    pub fn list_too_old(&self, daemon: &str) {
+        self.too_old.record(&daemon);
+    }
+
+    /// The documents in which edits under another subject's id were refused recently.
+    pub(crate) fn withheld(&self) -> &Recent {
         &self.withheld
+    }
+
+    pub(crate) fn too_old(&self) -> &Recent {
+        &self.too_old
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crdt::sync::Interest;
+use crdt::sync::{Interest, Role};
 use futures_util::future::BoxFuture;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::reserved;
@@ -107,7 +107,13 @@ impl Monitor {
         status.devices = self.peers.device_statuses();
         status.read_only = self.documents.is_read_only();
         status.withheld = self.documents.metrics().withheld().names();
-        self.documents.lanes().neighbours().count_bytes(&mut status);
+        status.too_old = self.documents.metrics().too_old().names();
+        let neighbours = self.documents.lanes().neighbours();
+        neighbours.count_bytes(&mut status);
+        // An app asks its daemons no questions, so its links lack nothing.
+        if self.documents.config().role == Role::Daemon {
+            neighbours.mark_bare_links(&mut status);
+        }
         let (clients, gateway_traffic) = self.clients.totals();
         Ok(status.complete(clients, gateway_traffic))
     }

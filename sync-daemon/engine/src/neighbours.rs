@@ -178,6 +178,14 @@ impl Neighbours {
         serving.await
     }
 
+    /// Marks the links that carry no questions in the status of a daemon.
+    pub(crate) fn mark_bare_links(&self, status: &mut Status) {
+        let linked = self.linked.borrow();
+        for link in &mut status.links {
+            link.bare = linked.all.get(&LinkId(link.link)).is_some_and(Neighbour::is_bare);
+        }
+    }
+
     /// Adds the bytes of the sockets to a status. The lanes count only their own messages, before compression.
     pub(crate) fn count_bytes(&self, status: &mut Status) {
         let linked = self.linked.borrow();

@@ -71,6 +71,9 @@ pub struct Status {
     /// some under another subject's id.
     #[serde(default)]
     pub withheld: Vec<String>,
+    /// Up to 100 daemons that have dialed it in the last ten minutes, and were refused because they need release 0.6.0.
+    #[serde(default)]
+    pub too_old: Vec<String>,
     /// Up to 100 documents that this peer keeps, although a linked one has deleted an unrelated document of that name.
     #[serde(default)]
     pub deletion_conflicts: Vec<String>,
@@ -198,7 +201,7 @@ pub enum Phase {
 
 /// The sync state of a peer, for an app to show to its user.
 ///
-/// The numbers count edits: one for each call of `Peer::transact` or `Peer::edit`,
+/// The numbers count edits: one for each call of `Documents::transact` or `Documents::edit`,
 /// however much it wrote, unless that was nothing or initial content. An app with a store counts the same after a restart; if it was killed, its edits
 /// of a document during the last second count as one. A daemon does not know where edits end: it counts one for each document and
 /// author.
@@ -227,7 +230,7 @@ pub struct Progress {
     /// the number is also right after a restart offline.
     pub unsynced: u64,
     /// How many of the unsynced edits cannot be sent, because no linked daemon carries their documents. They
-    /// stay on this peer until one does. The error of `Peer::wait_synced` says
+    /// stay on this peer until one does. The error of `Documents::wait_synced` says
     /// what the daemons carry.
     pub stranded: u64,
     /// Edits here that are not known to be on any disk, neither this peer's own nor that of a linked peer. A client does not
@@ -295,9 +298,10 @@ pub struct LinkStatus {
     /// Between daemons, the age of the oldest of these events, in milliseconds. Otherwise 0.
     #[serde(default)]
     pub lag_ms: u64,
-    /// How many documents the peer has been offered and cannot read until it is upgraded, because they have moves.
+    /// Whether this link between daemons carries only documents, and so no revocations. The other end is a bare `Node`, or a
+    /// proxy strips the headers that start with `sync-`.
     #[serde(default)]
-    pub unreadable: usize,
+    pub bare: bool,
     /// How many documents are [stuck](Status::stuck) on the link.
     #[serde(default)]
     pub stuck: usize,
@@ -378,7 +382,6 @@ impl Status {
                 known.behind = known.behind.saturating_add(link.behind);
                 known.catching_up |= link.catching_up;
                 known.lag_ms = known.lag_ms.max(link.lag_ms);
-                known.unreadable += link.unreadable;
                 known.stuck += link.stuck;
                 known.traffic += link.traffic;
             }
@@ -493,7 +496,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         behind: node.behind(link),
         catching_up: !node.has_caught_up(link),
         lag_ms: 0,
-        unreadable: node.unreadable_by(link).count(),
+        bare: false,
         stuck: 0,
         traffic: *traffic,
         link: link.0,
@@ -524,6 +527,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         quarantined: Vec::new(),
         copies: Vec::new(),
         withheld: Vec::new(),
+        too_old: Vec::new(),
         deletion_conflicts: deletion_conflicts(node),
         stuck: Vec::new(),
         refused_deltas: node.refused_deltas(),

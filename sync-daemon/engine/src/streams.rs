@@ -20,7 +20,7 @@ use crate::access::Granted;
 use crate::conn::{self, Pipe};
 use crate::dial;
 use crate::lane::WeakLanes;
-use crate::net::greeting::Greeting;
+use crate::net::greeting::{Conflict, Greeting};
 use crate::wire::Wire;
 use crate::wire::sockets::Sockets;
 
@@ -66,10 +66,10 @@ impl Streams {
             timeout(HANDSHAKE_WITHIN, upgrade).await.map_err(|_| late())?.map_err(|error| {
                 let theirs =
                     if let Error::Http(reply) = &error { reply.headers() } else { &HeaderMap::new() };
-                self.check(&Greeting::read(theirs)).err().unwrap_or_else(|| failed(&error))
+                self.greeting.check(&Greeting::read(theirs)).map_or_else(refused, |()| failed(&error))
             })?;
         let theirs = Greeting::read(&answer);
-        self.check(&theirs)?;
+        self.greeting.check_link(&theirs).map_err(refused)?;
         ws.get_ref().wire().agree(self.greeting.terms_with(&theirs));
         Ok(Link { ws, streams: self.clone() })
     }
@@ -81,10 +81,9 @@ impl Streams {
         let answer = |request: &Request, mut response: Response| {
             theirs = Greeting::read(request.headers());
             self.greeting.answer_to(&theirs).write(response.headers_mut());
-            if self.greeting.check(&theirs).is_ok() {
-                return Ok(response);
-            }
-            let mut refusal = ErrorResponse::new(None);
+            let Err(conflict) = self.greeting.check_link(&theirs) else { return Ok(response) };
+            // A daemon that is too old sees no conflict in the headers, and reports this text.
+            let mut refusal = ErrorResponse::new(Some(conflict.to_string()));
             self.greeting.write(refusal.headers_mut());
             *refusal.status_mut() = StatusCode::CONFLICT;
             Err(refusal)
@@ -92,7 +91,7 @@ impl Streams {
         // The other side waits for the answer, so the handshake leaves no bytes in its buffer.
         let handshake = timeout(HANDSHAKE_WITHIN, tokio_tungstenite::accept_hdr_async(&mut stream, answer));
         let result = handshake.await.map_err(|_| late())?.map(drop);
-        self.check(&theirs)?;
+        self.greeting.check_link(&theirs).map_err(refused)?;
         result.map_err(|error| failed(&error))?;
 
         let (reader, writer) = tokio::io::split(stream);
@@ -102,12 +101,10 @@ impl Streams {
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(conn::settings())).await;
         Ok(Link { ws, streams: self.clone() })
     }
+}
 
-    fn check(&self, theirs: &Greeting) -> io::Result<()> {
-        self.greeting
-            .check(theirs)
-            .map_err(|conflict| io::Error::new(io::ErrorKind::PermissionDenied, conflict))
-    }
+fn refused(conflict: Conflict) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, conflict)
 }
 
 fn late() -> io::Error {

@@ -60,6 +60,13 @@ impl Caller {
         self.refused("cluster", reason);
     }
 
+    /// Records that the client is a daemon whose release is too old. Behind a proxy, only its user tells it from others.
+    pub(crate) fn refused_release(&self, user: Option<&str>, reason: &dyn Display) {
+        self.refused("release", reason);
+        let ip = self.address.ip();
+        self.metrics.list_too_old(&user.map_or_else(|| ip.to_string(), |user| format!("{user} at {ip}")));
+    }
+
     pub(crate) fn refused_origin(&self, origin: Option<&HeaderValue>) {
         self.refused("origin", &format_args!("the origin {} is not allowed by --origin", lossy(origin)));
     }

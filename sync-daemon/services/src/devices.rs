@@ -6,8 +6,7 @@
 //! 1. TLS, in which both sides prove their [`key`]. An address is only a hint, so the dialing side stops here unless
 //!    the key is the expected one.
 //! 2. A [`hello`] from each side, which the accepting side refuses unless the other is paired or has a [`ticket`].
-//! 3. An ordinary link, limited to the documents that both are [`sharing`]. It also carries their [`control`] requests,
-//!    for which an [`older`] device needs a second connection.
+//! 3. An ordinary link, limited to the documents that both are [`sharing`]. It also carries their [`control`] requests.
 //!
 //! [`dialing`] and [`accepting`] take these steps, [`device`] has what is known about one paired device, and [`saved`]
 //! keeps it. [`addresses`] and [`discovery`] supply the hints.
@@ -15,7 +14,6 @@
 mod accepting;
 mod addresses;
 mod admission;
-mod channel;
 mod comparison;
 mod control;
 mod device;
@@ -25,12 +23,15 @@ mod error;
 mod hello;
 mod invitations;
 mod key;
-mod older;
 mod record;
 mod registry;
+mod request;
 mod revocations;
 mod saved;
 mod sharing;
+#[cfg(test)]
+#[cfg(not(feature = "simulation"))]
+mod tests;
 mod ticket;
 
 use std::net::SocketAddr;
@@ -343,8 +344,6 @@ impl Devices {
             addresses,
             run: self.0.run,
             secret: None,
-            polls: false,
-            controls: false,
             answers: true,
             sharing: Some(sharing.unwrap_or_default()),
         }

@@ -11,7 +11,7 @@ mod vouching;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Interest, Kind};
 use sync_daemon_engine::documents::Documents;
-use sync_daemon_engine::neighbours::{AskError, Neighbour};
+use sync_daemon_engine::neighbours::Neighbour;
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::storage::{Selection, Stored};
@@ -95,7 +95,6 @@ async fn ask_neighbours(documents: &Documents, batch: &[Stored]) -> Vec<Verdict>
 async fn ask(neighbour: &Neighbour, question: &Question, count: usize) -> Vec<Verdict> {
     let error = match neighbour.ask(STORED, question).await {
         Ok(verdicts) if verdicts.len() == count => return verdicts,
-        Err(AskError::Outdated) => return vec![Some(KeptReason::Outdated); count],
         Ok(_) => "its answer has the wrong length".to_owned(),
         Err(error) => error.to_string(),
     };

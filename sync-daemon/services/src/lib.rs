@@ -24,7 +24,6 @@ pub mod http_client;
 pub mod jobs;
 pub mod lease;
 pub mod metrics;
-pub mod older_daemons;
 pub mod prefixes;
 pub mod retention;
 pub mod survey;

@@ -52,6 +52,7 @@ const CAUSES: &[&str] = &[
     "origin",
     "permission",
     "read_only",
+    "release",
     "revoked",
 ];
 const IDENTITY_SOURCES: &[&str] = &["auth_url", "jwks"];

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sync_daemon_engine::monitor::Monitor;
-use sync_daemon_engine::neighbours::{AskError, Neighbour, Neighbours, Topic};
+use sync_daemon_engine::neighbours::{Neighbour, Neighbours, Topic};
 use sync_daemon_engine::status::{MAX_LISTED, Status};
 use sync_daemon_store::reserved;
 use tokio::time::timeout;
@@ -42,9 +42,6 @@ pub enum Subject {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Unanswered {
-    /// The daemon has to be asked at its own address.
-    #[error("that daemon runs release 0.4.0 or an earlier one; ask it at its own address")]
-    Outdated,
     /// The rights on a link allow only a comparison of the shared documents.
     #[error("a daemon on the way may not read the status of the next one")]
     Limited,
@@ -132,7 +129,6 @@ impl Survey {
         question.names = scope.names.iter().map(ToString::to_string).collect();
         match timeout(GIVE_UP_AFTER, next.ask(SURVEY, &question)).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(AskError::Outdated)) => Err(Unanswered::Outdated),
             Ok(Err(error)) => Err(failed(error)),
             Err(_) => Err(failed("it does not answer")),
         }

@@ -6,6 +6,8 @@
 mod relay;
 mod report;
 mod reports;
+#[cfg(test)]
+mod tests;
 mod view;
 mod watches;
 
@@ -14,7 +16,6 @@ use std::time::Duration;
 
 use crdt::sync::{LinkId, Role};
 use futures_util::future::BoxFuture;
-use serde::{Deserialize, Serialize};
 use sync_daemon_engine::engine::Engine;
 use sync_daemon_engine::monitor::Monitor;
 use sync_daemon_engine::store_handle::StoreHandle;
@@ -23,15 +24,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use report::Report;
-use reports::{MAX_REPORT_BYTES, Reports};
+use reports::Reports;
 use view::Network;
 use watches::{WATCH_FOR, Watches};
 
-/// The route on which daemons up to 0.4.0 exchange reports. It is not under `/v1/`, because a daemon may be dialed by a
-/// host name that it does not know itself.
-pub const ROUTE: &str = "/sync/network";
-/// The maximum size of a [`Message`] as JSON. If not all reports fit, the oldest are left out.
-pub const MAX_MESSAGE_BYTES: usize = 4 << 20;
 /// How long a daemon reuses its own report, however many ask for it.
 const REUSE_FOR: Duration = Duration::from_millis(250);
 /// How often a watched daemon looks for changes to report, and how often it reports without any.
@@ -39,23 +35,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const REPEAT_EVERY: Duration = Duration::from_secs(30);
 /// How long the first request of a watcher waits for the reports.
 const GATHER_WITHIN: Duration = Duration::from_secs(3);
-
-/// The body of a request to [`ROUTE`], and of its response.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Message {
-    /// For how much longer somebody watches the network.
-    watched_ms: u64,
-    /// The sender's own report comes first.
-    reports: Vec<Report>,
-}
-
-impl Message {
-    /// Drops what the sender says about other daemons.
-    pub fn keep_only_sender(&mut self) {
-        self.reports.truncate(1);
-    }
-}
 
 /// The latest report of each daemon, and who wants them.
 #[derive(Debug)]
@@ -110,40 +89,24 @@ impl Topology {
     }
 
     /// Whether somebody watches the network, on any daemon.
-    pub fn is_watched(&self) -> bool {
+    fn is_watched(&self) -> bool {
         !self.watches().time_left(Instant::now()).is_zero()
     }
 
-    /// What to tell a daemon that uses [`ROUTE`].
-    pub fn message(&self) -> BoxFuture<'_, Result<Message, PeerError>> {
-        Box::pin(async move {
-            let mut reports = vec![self.own_report().await?];
-            reports.extend(self.of_others(MAX_MESSAGE_BYTES - 2 * MAX_REPORT_BYTES));
-            let watched_ms = self.watches().time_left(Instant::now()).as_millis() as u64;
-            Ok(Message { watched_ms, reports })
-        })
-    }
-
-    /// Keeps what is new in such a daemon's message, and watches on its behalf.
-    pub fn receive(&self, message: Message) {
-        self.watches().watch_here(Instant::now(), watches::after_one_link(message.watched_ms));
-        self.add_reports(message.reports, None);
-    }
-
-    fn add_reports(&self, mut reports: Vec<Report>, from: Option<LinkId>) {
+    fn add_reports(&self, mut reports: Vec<Report>, from: LinkId) {
         reports.retain(|report| report.id != self.id);
-        self.reports().add(reports, from);
+        self.reports().add(reports, Some(from));
         self.news.send_replace(());
     }
 
     async fn view(&self) -> Result<Network, PeerError> {
         let own = self.own_report().await?;
-        let network = view::network(own, self.of_others(usize::MAX));
+        let network = view::network(own, self.of_others());
         Ok(network.with_members(&self.monitor.brief_status().await?))
     }
 
-    fn of_others(&self, room: usize) -> Vec<Report> {
-        self.reports().newest(room, |report, _| report.id != self.id).reports
+    fn of_others(&self) -> Vec<Report> {
+        self.reports().newest(usize::MAX, |report, _| report.id != self.id).reports
     }
 
     async fn own_report(&self) -> Result<Report, PeerError> {

@@ -20,7 +20,6 @@ use sync_daemon_services::jobs::Jobs;
 use sync_daemon_services::lease::Leases;
 use sync_daemon_services::lease::decider::Choice;
 use sync_daemon_services::metrics::Instruments;
-use sync_daemon_services::older_daemons;
 use sync_daemon_services::prefixes::{self, Expiry};
 use sync_daemon_services::retention;
 use sync_daemon_services::survey::Survey;
@@ -156,7 +155,6 @@ impl Peer {
             prefixes::spawn(&versions, &feed, peers, expiry, &jobs, tasks);
             authenticator.start(tasks, peers, config.role);
             revocations::linked::spawn(&authenticator, devices.clone(), engine.neighbours(), peers, tasks);
-            older_daemons::spawn(documents, &authenticator, &topology, peers, tasks);
             let survey = Survey::start(
                 engine.neighbours(),
                 engine.monitor(),

@@ -61,7 +61,7 @@ test('shop-10 comes after shop-9', async t => {
 
 test('the members are listed, and a missing one or a star is a problem', async t => {
   const member = (name, state, release) => ({ id: name, name, replica: name, address: '', state, release, last_seen_ms: Date.now() - 600_000 })
-  const members = [member('shop-10', 'missing', '0.6.0'), member('shop-9', 'unknown', ''), member('hub', 'connected', '0.6.0')]
+  const members = [member('shop-10', 'missing', '0.6.0'), member('shop-9', 'connected', ''), member('hub', 'connected', '0.6.0')]
   const page = await open(t, { network: { id: 'hub', daemons: [daemon('hub')], links: [], members, mesh_problems: ['only <hub> can be dialed'] } })
   assert.deepEqual(await firstColumn(page, '#members'), ['hub', 'shop-9', 'shop-10'])
   assert.deepEqual((await page.locator('#members tbody tr').last().locator('td').allTextContents()).slice(1, 4), ['missing', '10 min ago', '0.6.0'])

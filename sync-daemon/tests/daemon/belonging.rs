@@ -55,7 +55,7 @@ async fn a_daemon_with_other_keys_is_refused_and_one_with_the_same_is_not() {
 #[tokio::test]
 async fn the_token_goes_only_to_a_peer_that_has_refused_the_probe_without_a_wrong_proof() {
     let token = daemon_credentials().access_token.unwrap().to_string();
-    // An earlier release gives no proof.
+    // A daemon that leaves the token to a provider gives no proof.
     for (proofs, gets_token) in [("", true), ("sync-proofs: forged\r\n", false)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("ws://{}?access_token={token}", listener.local_addr().unwrap());

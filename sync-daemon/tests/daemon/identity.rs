@@ -100,19 +100,15 @@ async fn a_revocation_travels_with_and_against_the_direction_of_dialing() {
 #[tokio::test]
 async fn only_operators_and_fully_trusted_daemons_change_the_list() {
     let hub = Peer::start(member("hub", &[], "*")).await.unwrap();
-    let edge = member("edge", &[&hub], "notes/*");
-    let edge_token = edge.credentials.access_token.clone().unwrap();
-    let edge = Peer::start(edge).await.unwrap();
+    let edge = Peer::start(member("edge", &[&hub], "notes/*")).await.unwrap();
     let (ada, eve) = (user("ada"), user("eve"));
-    let poll = json!({ "digest": "x", "entries": [{ "user": "ada", "revoked": true, "at_ms": 1 }] });
     assert_eq!(get(&url(&hub), &eve, "/v1/revocations").await.0, 403);
     assert_eq!(post(&hub, &eve, "/v1/revocations", json!({ "user": "ada" })).await, 403);
-    assert_eq!(post(&hub, &eve, "/sync/revocations", poll.clone()).await, 403);
-    assert_eq!(post(&hub, &edge_token, "/sync/revocations", poll).await, 200);
-    assert!(!is_revoked(&url(&hub), &ada).await);
+    assert_eq!(post(&edge, &admin_token(), "/v1/revocations", json!({ "user": "ada" })).await, 200);
 
     assert_eq!(post(&hub, &admin_token(), "/v1/revocations", json!({ "user": "eve" })).await, 200);
     wait_until_revoked_is(true, &edge, &eve).await;
+    assert!(!is_revoked(&url(&hub), &ada).await);
 }
 
 #[tokio::test]

@@ -27,6 +27,7 @@ mod freeing;
 mod handle;
 mod handle_releases;
 mod handle_rights;
+mod headers;
 mod history;
 mod http;
 mod http_client;

@@ -376,8 +376,6 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("POST /v1/revocations", "", r#"{"user":"ada"}"#, NOBODY),
     ("POST /v1/revocations/undo", "", r#"{"user":"mallory"}"#, NOBODY),
     ("POST /v1/recheck", "", r#"{"user":"ada"}"#, NOBODY),
-    ("POST /sync/revocations", "", r#"{"digest":""}"#, NOBODY),
-    ("POST /sync/network", "", "{}", NOBODY),
 ];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -433,8 +431,8 @@ fn frame_types() -> Vec<(u8, Effect)> {
 }
 
 fn hello(replica: ReplicaId, is_daemon: bool) -> Vec<u8> {
-    // Version 1, no name or address, an interest in everything, and feature bits 1 to 512.
-    [&[1, 1][..], replica.as_bytes(), &[0, 0, u8::from(!is_daemon), 1, 0, 0, 0, 0xff, 0x07]].concat()
+    // Version 1, no name or address, an interest in everything, and feature bits 1 to 512 and 4096.
+    [&[1, 1][..], replica.as_bytes(), &[0, 0, u8::from(!is_daemon), 1, 0, 0, 0, 0xff, 0x27]].concat()
 }
 
 /// A frame about document 2, the first target. Replica 0 is the client, and replica 1 the daemon.

@@ -5,8 +5,7 @@
 //! the probe, whose secret is the signature that this key gives the token. Only the holders of the token or of the key know
 //! that signature.
 //!
-//! Earlier releases give no proof, and neither does a daemon that leaves the token to a provider or a backend. A refusal has
-//! to be enough then.
+//! A daemon that leaves the token to a provider or a backend gives no proof. A refusal has to be enough then.
 
 use data_encoding::BASE64URL_NOPAD;
 use ring::hmac;

@@ -268,7 +268,6 @@ impl Launch {
                 node.send_first(Interest { prefixes: settings.send_first.clone(), names: Vec::new() });
                 node.skip_idle_digests(IDLE_ROUNDS);
                 node.set_deleted_prefixes(0, prefixes.table());
-                node.keep_retrying();
                 node.accept_copies();
                 if settings.role == Role::Daemon || storage.is_some() {
                     node.keep_dropped();

@@ -25,7 +25,7 @@ pub(crate) use report::Report;
 pub(crate) enum Author {
     /// It does so itself, as a trusted member of the mesh.
     Itself,
-    /// This daemon does, because the other one is limited or outdated, or runs without a mesh.
+    /// This daemon does, because the other one is limited, has a bare link, or runs without a mesh.
     ThisDaemon,
     /// Nobody does. A configured peer or a paired device has an alarm of its own.
     Nobody,
@@ -200,8 +200,8 @@ impl Directory {
         }
     }
 
-    /// Takes the offers of a trusted member of 0.5.0, or of its file.
-    pub(crate) fn merge_offers(&mut self, offers: Vec<Offer>) {
+    /// Takes the offers in a file of release 0.5.0.
+    pub(super) fn merge_offers(&mut self, offers: Vec<Offer>) {
         for offer in offers {
             offers::merge(&mut self.table, offer);
         }
@@ -320,11 +320,6 @@ impl Directory {
     /// The entries that are news to a neighbour that has had all up to this cursor.
     pub(crate) fn since(&self, cursor: u64, asker: LinkId) -> Entries {
         self.with_sightings(self.table.since(cursor, asker))
-    }
-
-    /// The same for a neighbour of 0.5.0.
-    pub(crate) fn offers_since(&self, cursor: u64, asker: LinkId) -> Vec<Offer> {
-        offers::of(&self.table, &self.table.since(cursor, asker).members)
     }
 
     fn with_sightings(&self, mut entries: Entries) -> Entries {

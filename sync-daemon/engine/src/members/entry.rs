@@ -30,7 +30,8 @@ pub(crate) struct Member {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Daemon {
-    /// Empty for 0.5.0 and earlier. It comes first, so that a member's own row outranks what such a daemon has passed on of it.
+    /// Empty in the rows that come from a store of 0.5.0, or from a bare link. It comes first, so that a member's own row
+    /// outranks those.
     pub(crate) release: String,
     pub(crate) store: String,
     /// Its replica id, which is new at each start.
@@ -51,7 +52,7 @@ pub(crate) struct Daemon {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Offered {
-    /// The number that a member of 0.5.0 has given its offer. Other members count their reloads with it.
+    /// Counts the member's reloads. In a row from a file of 0.5.0, it is the serial of the offer.
     pub(crate) number: u64,
     pub(crate) prefixes: Vec<String>,
     /// The hashes of its seeds' addresses.
@@ -132,9 +133,9 @@ impl Daemon {
         self.offer.is_some() || self.obstacle.is_some()
     }
 
-    /// Whether it runs release 0.5.0 or an earlier one, which keeps no table.
-    pub(super) fn is_outdated(&self) -> bool {
-        self.release.is_empty()
+    /// Whether the daemon has named its release. If not, little else is known about it either.
+    pub(super) fn has_release(&self) -> bool {
+        !self.release.is_empty()
     }
 }
 

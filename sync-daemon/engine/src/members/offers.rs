@@ -1,7 +1,6 @@
-//! [`Offer`]: a row of the table as release 0.5.0 sends and saves it. That release knows only the members that can be
-//! dialed, and keeps them by their addresses.
+//! [`Offer`]: a row of the table as release 0.5.0 has saved it. That release knew only the members that can be dialed, and
+//! kept them by their addresses.
 
-use crdt::internal::sorted::SortedSet;
 use serde::{Deserialize, Serialize};
 
 use super::entry::{Daemon, Member, Offered, stand_in_for_store};
@@ -9,7 +8,7 @@ use super::table::Table;
 
 /// Of two offers for an address, the one with the greater serial counts.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Offer {
+pub(super) struct Offer {
     serial: u64,
     address: String,
     prefixes: Vec<String>,
@@ -21,31 +20,10 @@ pub(crate) struct Offer {
     is_retired: bool,
 }
 
-/// The offers that some rows of a table amount to.
-pub(super) fn of(table: &Table, rows: &[Member]) -> Vec<Offer> {
-    let offering = table.members().filter(|member| member.daemon.offer.is_some());
-    let in_use = SortedSet::from_iter(offering.map(|member| &member.daemon.address));
-    let mut offers = Vec::new();
-    for member in rows {
-        let Daemon { store, name, address, offer: Some(offered), .. } = member.daemon.clone() else {
-            continue;
-        };
-        let serial = serial_of(member);
-        if !member.is_retired {
-            let store = if member.daemon.has_store() { store } else { String::new() };
-            let Offered { prefixes, seeds, .. } = offered;
-            offers.push(Offer { serial, address, prefixes, seeds, store, name, is_retired: false });
-        } else if !in_use.contains(&address) {
-            offers.push(Offer { serial, address, is_retired: true, ..Offer::default() });
-        }
-    }
-    offers
-}
-
-/// A member of 0.5.0 gets its own offer back unchanged, whatever others have added to its row.
+/// A row that was made from an offer keeps the serial of that offer, so that the two can be compared.
 fn serial_of(member: &Member) -> u64 {
     match &member.daemon.offer {
-        Some(offered) if member.daemon.is_outdated() && !member.is_retired => offered.number,
+        Some(offered) if !member.daemon.has_release() && !member.is_retired => offered.number,
         _ => member.serial,
     }
 }
@@ -77,7 +55,7 @@ fn row_for(table: &Table, offer: &Offer) -> Option<Member> {
         store => store.to_owned(),
     };
     // A member of a later release writes its row itself.
-    if table.members_of_store(&store).any(|member| !member.daemon.is_outdated()) {
+    if table.members_of_store(&store).any(|member| member.daemon.has_release()) {
         return None;
     }
     let known = table.member(&store);

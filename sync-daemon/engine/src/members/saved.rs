@@ -107,7 +107,7 @@ impl Saved {
             loaded.links.clear();
             loaded.rows.retain(|row| row.is_neighbour && !row.member.daemon.describes_itself());
         }
-        self.released.add_to(&mut loaded, now).await?;
+        self.released.add_to(&mut loaded).await?;
         Ok(loaded)
     }
 

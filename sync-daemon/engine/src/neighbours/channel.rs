@@ -27,9 +27,9 @@ static INCOMING: Budget = Budget::new(16 * MAX_BYTES);
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum AskError {
-    /// The neighbour answers no questions.
-    #[error("it runs release 0.4.0 or an earlier one")]
-    Outdated,
+    /// The link is [bare](super::Neighbour::is_bare).
+    #[error("its link carries only documents; let proxies pass on the headers that start with sync-")]
+    Bare,
     /// The link has ended.
     #[error("the link to it has ended")]
     Ended,

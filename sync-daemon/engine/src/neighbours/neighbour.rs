@@ -93,9 +93,10 @@ impl Neighbour {
         self.wire.round_trip()
     }
 
-    /// Whether it answers questions. Daemons up to 0.4.0 do not.
-    pub fn can_answer(&self) -> bool {
-        self.asker.is_some()
+    /// Whether the link carries no questions, because one side has not greeted the other as a daemon. The other end may be a
+    /// bare `Node`, or a proxy may have stripped the headers.
+    pub fn is_bare(&self) -> bool {
+        self.asker.is_none()
     }
 
     /// Sends a question, and waits for its answer as long as the link lasts. Cancel safe.
@@ -104,7 +105,7 @@ impl Neighbour {
         Q: Serialize,
         A: DeserializeOwned,
     {
-        let asker = self.asker.as_ref().ok_or(AskError::Outdated)?;
+        let asker = self.asker.as_ref().ok_or(AskError::Bare)?;
         let question = serde_json::to_vec(question)?;
         let answer = asker.ask(topic.name(), question, topic.is_secret()).await?;
         Ok(serde_json::from_slice(&answer)?)

@@ -1,6 +1,7 @@
 //! [`Greeting`]: what a peer says about itself in the headers of the WebSocket handshake.
 //!
-//! Earlier releases send none of these headers and ignore them, so a missing one never causes a refusal.
+//! A bare `Node` sends none of these headers, and a proxy may strip them. Such a link still carries documents, but has no
+//! [channel](crate::neighbours).
 
 use std::time::Duration;
 
@@ -74,6 +75,9 @@ pub enum Conflict {
         /// The name that the other peer has given.
         theirs: String,
     },
+    /// The other daemon is from before release 0.6.0. The operators of both daemons read this message.
+    #[error("the older of the two daemons needs release 0.6.0 or a later one; upgrade it")]
+    TooOld,
 }
 
 /// Returns a cluster's name in lower case.
@@ -199,6 +203,21 @@ impl Greeting {
             return Err(Conflict::Itself);
         }
         self.check_cluster(other.cluster())
+    }
+
+    /// Fails if both are daemons and `other` names no release, as those before 0.6.0 do. Such a daemon would sync, but
+    /// might never enforce a revocation.
+    ///
+    /// `other` must come from a request, or from an answer that accepts one, because no [refusal](Self::refusal) names a release.
+    pub fn check_release(&self, other: &Greeting) -> Result<(), Conflict> {
+        let is_too_old = self.daemon.is_some() && other.daemon.is_some() && other.release.is_none();
+        if is_too_old { Err(Conflict::TooOld) } else { Ok(()) }
+    }
+
+    /// Makes both checks, for a greeting that a link is about to follow.
+    pub(crate) fn check_link(&self, other: &Greeting) -> Result<(), Conflict> {
+        self.check(other)?;
+        self.check_release(other)
     }
 
     /// A peer without a cluster links to any other, so that a running mesh can be named one daemon at a time.

@@ -22,9 +22,9 @@ const IS_OPEN: &str = "the peer accepts connections without a valid access token
 const HAS_OTHER_KEYS: &str = "the peer has no key that has signed this daemon's access token; \
     it belongs to another cluster, or the token is outdated";
 const IS_REVOKED: &str = "its access token or its user has been revoked";
-const SHOWS_NO_TOKEN: &str = "it shows no access token; it has none, lacks --mesh, or runs release 0.5.0";
-const WITHHOLDS_TOKEN: &str =
-    "it shows no access token; it runs release 0.5.0, or the dialer's own token is limited";
+const SHOWS_NO_TOKEN: &str =
+    "it shows no access token; it has none, lacks --mesh, or needs an upgrade to release 0.6.0";
+const WITHHOLDS_TOKEN: &str = "it shows no access token, as happens if the dialer's own token is limited";
 const IS_UNPROVED: &str = "it has not proved that one of the dialer's keys has signed its access token";
 const IS_LIMITED: &str = "its access token does not let it write all documents as a daemon";
 const IS_ANOTHER: &str = "another daemon answers at its address";
@@ -194,12 +194,12 @@ impl Handshake {
         headers: &HeaderMap,
     ) -> Result<Result<Upgraded, Error>, Failure> {
         let result = self.dialer.connect(target, headers).await;
-        let theirs = match &result {
-            Ok((_, answer)) => Greeting::read(answer),
-            Err(Error::Http(reply)) => Greeting::read(reply.headers()),
-            Err(_) => Greeting::default(),
+        let verdict = match &result {
+            Ok((_, answer)) => self.greeting.check_link(&Greeting::read(answer)),
+            Err(Error::Http(reply)) => self.greeting.check(&Greeting::read(reply.headers())),
+            Err(_) => Ok(()),
         };
-        match self.greeting.check(&theirs) {
+        match verdict {
             Ok(()) => Ok(result),
             Err(Conflict::Itself) => Err(Failure::Itself),
             Err(conflict) => Err(Failure::Refused(conflict.to_string())),

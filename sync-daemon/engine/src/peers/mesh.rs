@@ -5,7 +5,6 @@ mod addresses;
 mod duties;
 mod exchange;
 mod line;
-mod outdated;
 mod search;
 mod stall;
 
@@ -89,10 +88,6 @@ pub(crate) fn spawn(peers: &Peers, members: &Members, config: &Config, tasks: &T
     let answering = Arc::clone(&driver);
     neighbours.answer(exchange::MEMBERS, move |from, question| {
         exchange::answer(Arc::clone(&answering), from, question)
-    });
-    let answering = Arc::clone(&driver);
-    neighbours.answer(outdated::MESH, move |from, question| {
-        outdated::answer(Arc::clone(&answering), from, question)
     });
     let following = Arc::clone(&driver);
     let links = neighbours.for_each(move |neighbour| exchange::follow(Arc::clone(&following), neighbour));

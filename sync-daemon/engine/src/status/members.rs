@@ -29,9 +29,9 @@ pub struct MemberStatus {
     pub since_ms: u64,
     /// When it was last connected, in milliseconds since 1970; 0 if that is not known. This can be a minute early.
     pub last_seen_ms: u64,
-    /// `connected` or `missing`. It is `unknown` for a member of 0.5.0 that may be linked only to others of that release.
+    /// `connected` or `missing`.
     pub state: String,
-    /// The release that it runs; empty for 0.5.0 and earlier.
+    /// The release that it last ran; empty if it has not named one, as releases before 0.6.0 do not.
     pub release: String,
     /// Whether it has a link to this daemon or its fleet, or has lost one. A link that is closed on purpose is not lost.
     pub neighbour: bool,
@@ -40,11 +40,10 @@ pub struct MemberStatus {
 impl MemberStatus {
     pub(crate) const CONNECTED: &str = "connected";
     pub(crate) const MISSING: &str = "missing";
-    pub(crate) const UNKNOWN: &str = "unknown";
 
-    /// Whether it is known not to be connected.
+    /// Whether it is not connected.
     pub fn is_missing(&self) -> bool {
-        !self.connected && self.state != Self::UNKNOWN
+        !self.connected
     }
 
     /// The daemon that has reported a status, if it has a store.

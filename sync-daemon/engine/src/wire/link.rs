@@ -17,7 +17,7 @@ const FAR_ROUND_TRIP: Duration = Duration::from_millis(200);
 const MAX_GATHERING: Duration = Duration::from_millis(100);
 /// The timers of a link's lanes fire within this time of each other.
 const LANES_WITHIN: Duration = Duration::from_millis(5);
-/// A ping with this byte after its number may be answered with the next packet. Earlier releases answer it at once.
+/// A ping with this byte after its number may be answered with the next packet.
 const NO_HURRY: u8 = 0;
 const NUMBER_BYTES: usize = 8;
 

@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 
 use super::problem::Problem;
 
-/// The parameters in which `+` is not a space. Tokens contain none, and older clients rely on this for `within`.
+/// The parameters in which `+` is not a space. Tokens contain none, and the API documents this for `within`.
 const KEEP_PLUS: [&str; 3] = ["access_token", "covers", "within"];
 
 /// The names and values in a query. A name without `=` has an empty value.

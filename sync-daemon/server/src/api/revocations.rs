@@ -1,35 +1,30 @@
-//! The routes that take permissions away: `/v1/revocations` for operators, `/v1/recheck` for the app's backend, and
-//! `/sync/revocations` for daemons of release 0.4.0 and earlier.
+//! The routes that take permissions away: `/v1/revocations` for operators, and `/v1/recheck` for the app's backend.
 
-use crdt::sync::Interest;
 use futures_util::FutureExt;
-use hyper::{StatusCode, header};
+use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sync_daemon_engine::net::budget::Budget;
-use sync_daemon_services::auth::revocations::{
-    self, Entry, Rejected, Revocations, Target, TokenFacts, Withdrawal, exchange,
-};
+use sync_daemon_services::auth::revocations::{Entry, Rejected, Revocations, Target, TokenFacts, Withdrawal};
 use sync_daemon_services::auth::{Denied, MAX_TOKEN};
 
 use super::Method::{Get, Post};
 use super::Path::Exact;
 use super::response::{self, Response, text};
 use super::{Auth, Request, Route, route};
-use crate::services::Services;
 
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/revocations"), Auth::Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/revocations"), Auth::Admin, |r| change(r, Action::Revoke).boxed()),
     route(Post, Exact("/v1/revocations/undo"), Auth::Admin, |r| change(r, Action::Undo).boxed()),
     route(Post, Exact("/v1/recheck"), Auth::Admin, |r| recheck(r).boxed()),
-    route(Post, Exact(exchange::ROUTE), Auth::Token, |r| answer_poll(r).boxed()).taking_any(),
 ];
 
 const NO_AUTHENTICATION: &str =
     "this daemon does not check tokens; use one that runs with --keys, --issuer, --jwks or --auth-url\n";
 
-static REQUESTS: Budget = Budget::new(4 * revocations::MAX_BYTES);
+/// The memory for the bodies of all requests in progress, each of which holds a token at most.
+static REQUESTS: Budget = Budget::new(64 << 20);
 static RESPONSES: Budget = response::json_budget();
 
 #[derive(Clone, Copy, PartialEq)]
@@ -154,27 +149,6 @@ async fn save(revocations: &Revocations, answer: Value) -> Response {
             StatusCode::INTERNAL_SERVER_ERROR,
             &format!("the change is in force, but cannot be saved and may not survive a restart: {error}\n"),
         ),
-    }
-}
-
-/// `POST /sync/revocations`. Every daemon may read the list. The list affects all documents, so a daemon that is trusted with only
-/// some of them may not change it.
-async fn answer_poll(mut request: Request) -> Response {
-    let granted = request.granted().cloned().unwrap_or_default();
-    if !granted.access().daemon || request.headers().contains_key(header::ORIGIN) {
-        return request.forbid(StatusCode::FORBIDDEN, "this route is only for daemons");
-    }
-    let poll = match request.json(revocations::MAX_BYTES, &mut REQUESTS.permit()).await {
-        Ok(poll) => poll,
-        Err(refusal) => return *refusal,
-    };
-    let may_change = granted.is_admin() || granted.access().write.includes_all(&Interest::everything());
-    let Services { authenticator, documents, sockets, .. } = request.services();
-    let may_continue = || !granted.has_expired() && !documents.is_stopped() && !sockets.is_leaving();
-    match exchange::answer(authenticator.revocations(), poll, may_change, may_continue).await {
-        Some(reply) => respond(&reply),
-        None if granted.has_expired() => response::unauthorized(Denied::Expired),
-        None => response::stopping(),
     }
 }
 

@@ -41,7 +41,6 @@ pub(super) async fn relay(request: Request, via: &str, subject: Subject) -> Resp
         Err(error) => error,
     };
     let status = match error {
-        Unanswered::Outdated => StatusCode::MISDIRECTED_REQUEST,
         Unanswered::Limited => StatusCode::CONFLICT,
         _ => StatusCode::NOT_FOUND,
     };

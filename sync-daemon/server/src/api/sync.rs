@@ -22,9 +22,7 @@ pub(super) fn screen<B>(services: &Services, caller: &Caller, http: &hyper::Requ
         if conflict != Conflict::Itself {
             caller.refused_cluster(&conflict);
         }
-        let mut response = text(StatusCode::CONFLICT, &format!("{conflict}\n"));
-        services.greeting.refusal().write(response.headers_mut());
-        return Some(response);
+        return Some(refuse(services, &conflict));
     }
     if !http.headers().contains_key(PROBE) || !services.authenticator.is_required() {
         return None;
@@ -40,10 +38,23 @@ pub(super) fn screen<B>(services: &Services, caller: &Caller, http: &hyper::Requ
     Some(response)
 }
 
-/// Upgrades the connection to a link. Answers 503 with `Retry-After` while too many clients are connecting.
+fn refuse(services: &Services, conflict: &Conflict) -> Response {
+    let mut response = text(StatusCode::CONFLICT, &format!("{conflict}\n"));
+    services.greeting.refusal().write(response.headers_mut());
+    response
+}
+
+/// Upgrades the connection to a link, unless it comes from a daemon that is too old. Answers 503 with `Retry-After` while too many clients are connecting.
 pub(super) async fn connect(request: Request) -> Response {
     if !request.is_upgrade() {
         return response::upgrade_required();
+    }
+    let granted = request.granted().cloned().unwrap_or_default();
+    let theirs = Greeting::read(request.headers());
+    // This follows the check of the token, so that strangers cannot put themselves into the status.
+    if let Err(conflict) = request.services().greeting.check_release(&theirs) {
+        request.caller().refused_release(granted.subject().map(AsRef::as_ref), &conflict);
+        return refuse(request.services(), &conflict);
     }
     let ticket = match request.admission().admit().await {
         Ok(ticket) => ticket,
@@ -53,8 +64,6 @@ pub(super) async fn connect(request: Request) -> Response {
         }
     };
     let lanes = request.documents().lanes().clone();
-    let granted = request.granted().cloned().unwrap_or_default();
-    let theirs = Greeting::read(request.headers());
     let own = request.services().greeting.answer_to(&theirs);
     let terms = own.terms_with(&theirs);
     let mut answer = HeaderMap::new();

@@ -8,10 +8,8 @@
 //! | `list` | the replicated data type |
 //! | `withdrawals` | the answers that the app's backend has taken back |
 //! | `linked` | keeps the lists of linked daemons equal |
-//! | `exchange` | does so with daemons of release 0.4.0 and earlier |
 //! | `shared` | keeps the list in the database of a fleet |
 
-pub mod exchange;
 pub mod linked;
 mod list;
 pub(crate) mod shared;
@@ -41,14 +39,10 @@ pub(super) use withdrawals::Withdrawals;
 
 /// The name of the file in the data directory.
 pub(crate) const FILE: &str = sync_daemon_store::embedded::REVOCATIONS;
-/// The maximum length of a list as JSON.
-pub const MAX_BYTES: usize = 16 << 20;
 /// The version of the file's format.
 const FORMAT: u32 = 1;
 /// How long a request waits for the list in a shared store before it uses the one that this daemon has.
 const REFRESH_WITHIN: Duration = Duration::from_secs(2);
-/// The pause between two messages to a daemon, in which a burst of changes accumulates.
-const PAUSE: Duration = Duration::from_millis(100);
 /// How often the saved list is checked. A save can fail, and a database can lose one.
 const CHECK_SAVED_EVERY: Duration = Duration::from_millis(500);
 
@@ -266,8 +260,8 @@ pub(crate) fn verify(dir: &Path) -> io::Result<()> {
 
 fn read(dir: &Path) -> io::Result<List> {
     let path = dir.join(FILE);
-    match super::read_text(&path) {
-        Ok(text) => decode(text.trim_start_matches('\u{feff}').as_bytes()),
+    match crdt_input::read_file(&path) {
+        Ok(text) => decode(text.as_bytes()),
         // If the directory itself is unusable, the store says so.
         Err(_) if !path.exists() => Ok(List::default()),
         Err(error) => Err(error),

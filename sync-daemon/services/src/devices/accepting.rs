@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use sync_daemon_engine::net::greeting::Conflict;
 use sync_daemon_engine::net::pulse::{HANDSHAKE_WITHIN, LATE_SIGN_WITHIN, NEXT_SIGN_WITHIN};
 use sync_daemon_store::platform::{self, TcpListener, TcpStream};
 use sync_daemon_store::throttle::warn_throttled;
@@ -16,11 +17,10 @@ use super::addresses::{self, DEFAULT_PORT};
 use super::admission::admit;
 use super::hello::{self, Hello, Reply};
 use super::key::DeviceKey;
-use super::{Devices, PairError, dialing, discovery, older};
+use super::{Devices, PairError, dialing, discovery};
 
 /// How many connections may be on their way to becoming a link.
 const MAX_HANDSHAKES: usize = 128;
-const POLL_WITHIN: Duration = Duration::from_secs(40);
 /// The pause after `accept` has failed.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const CHECK_INTERFACES_EVERY: Duration = Duration::from_secs(1);
@@ -154,7 +154,6 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
     let (mut stream, id) = timeout(LATE_SIGN_WITHIN, port.key().accept(stream)).await??;
     let connection = dialing::connection(&stream, id < port.key().id())?;
     let theirs: Hello = timeout(NEXT_SIGN_WITHIN, hello::receive(&mut stream, hello::MAX_HELLO)).await??;
-    let Hello { polls, controls, .. } = theirs;
     let mut reached_at = connection.remote;
     reached_at.set_port(theirs.port);
 
@@ -171,19 +170,14 @@ async fn handshake(devices: &Devices, stream: TcpStream) -> io::Result<()> {
     let own = devices.hello(port, id);
     let said = own.sharing.clone().unwrap_or_default();
     hello::send(&mut stream, &Reply::Welcome(own)).await?;
-    if controls {
-        host.tasks.spawn(older::run_channel(devices.clone(), device, stream));
-        return Ok(());
-    }
-    if polls {
-        let answer = older::answer_poll(host.authenticator.clone(), stream, granted);
-        // A poll that waits must not take the place of a handshake.
-        if device.record().may_write_all() {
-            host.tasks.spawn(async move { drop(timeout(POLL_WITHIN, answer).await) });
-        }
-        return Ok(());
-    }
     let link = host.streams.accept(stream, granted).await;
+    // This daemon's own attempts set the device's error, but a firewall may keep them from finding this cause.
+    if let Some(reason @ Conflict::TooOld) = link.as_ref().err().and_then(|it| it.get_ref()?.downcast_ref()) {
+        let name = device.status().name;
+        warn_throttled!(address = %connection.remote, device = name, %reason, "refused a device");
+        host.documents.metrics().refused("release");
+        host.documents.metrics().list_too_old(&format!("the device {name}"));
+    }
     device.check_still_shared(&said).map_err(io::Error::other)?;
     devices.hold(device, connection, link?.with_device(id.to_string()).run());
     Ok(())

@@ -37,9 +37,6 @@ pub(super) async fn admit(
             added.await.map_err(|error| error.to_string())?
         }
     };
-    // The greeting of a control channel may be older than that of the latest link.
-    if !theirs.controls {
-        devices.update(&device, &theirs, reached_at).await;
-    }
+    devices.update(&device, &theirs, reached_at).await;
     Ok(device)
 }

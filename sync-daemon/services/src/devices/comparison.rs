@@ -19,7 +19,6 @@ use sync_daemon_store::{platform, reserved};
 use tokio::time::timeout;
 
 use super::Devices;
-use super::channel::Request;
 use super::device::Device;
 use super::hello::printable;
 use super::key::DeviceId;
@@ -51,9 +50,9 @@ impl Question {
     }
 }
 
-/// The answer to a [`Question`], and to [`Request::Compare`].
+/// The answer to a [`Question`].
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Description {
+struct Description {
     /// Those of the requested documents that the daemon shares too.
     docs: Vec<String>,
     fingerprint: u64,
@@ -69,7 +68,7 @@ pub(super) struct Description {
 pub struct Comparison {
     /// A sentence for each one that is away or differs.
     pub problems: Vec<String>,
-    /// The ids of the daemons that are not compared, because they or their neighbours run release 0.4.0 or an earlier one.
+    /// The ids of the daemons that are not compared, because a bare link, which carries only documents, leads to them.
     /// Each has the name of the daemon that leads to it.
     pub peers: SortedMap<String, String>,
 }
@@ -187,19 +186,12 @@ async fn compare_device(devices: Devices, device: Arc<Device>, mut question: Que
             question.visited.push(other.id());
         }
     }
-    let link = links(&devices).into_iter().rfind(|link| link.device() == Some(status.id.as_str()));
-    let theirs = match link.filter(Neighbour::can_answer) {
-        Some(link) => ask(&link, &question).await,
-        None => {
-            let Question { docs, visited, within, .. } = question;
-            device.ask(Request::Compare { docs, visited, within }, within).await
-        }
-    };
+    let theirs = async { ask(&device.neighbour(question.within).await?, &question).await }.await;
     judge(&devices, &name, &docs, theirs).await
 }
 
 async fn compare_peer(devices: Devices, link: Neighbour, question: Question) -> Outcome {
-    if !link.can_answer() {
+    if link.is_bare() {
         return Ok(vec![link.peer().id.to_string()]);
     }
     let theirs = ask(&link, &question).await;
@@ -239,36 +231,24 @@ async fn answer(
     }
     let question = question.about(&shared_on(&devices, &asker));
     let description = if !question.docs.is_empty() && recent.insert(&question) {
-        describe_all(&devices, question, Some(asker.peer().id)).await
+        describe_all(&devices, question, asker.peer().id).await
     } else {
         describe_own(&devices, question.docs).await
     };
     description.map_err(|error| error.to_string())
 }
 
-/// Answers [`Request::Compare`], which devices of release 0.4.0 send.
-pub(super) async fn describe(
-    devices: &Devices,
-    asker: &Device,
-    docs: &[String],
-    visited: Vec<DeviceId>,
-    within: Duration,
-) -> io::Result<Description> {
-    let docs = documents(docs).meet(&shared(devices, asker));
-    describe_all(devices, Question::new(&docs, visited, within), None).await
-}
-
 /// Describes this daemon, and those behind it.
 async fn describe_all(
     devices: &Devices,
     mut question: Question,
-    asker: Option<ReplicaId>,
+    asker: ReplicaId,
 ) -> io::Result<Description> {
     let status = devices.0.host.monitor.status("", 0).await.map_err(io::Error::other)?;
     // A further daemon that is silent must time out here first, or the asker would blame this one.
     question.within = question.within.min(ANSWER_WITHIN).mul_f32(0.8);
     let mut links = links(devices);
-    links.retain(|link| Some(link.peer().id) != asker);
+    links.retain(|link| link.peer().id != asker);
     let (of_devices, of_peers) =
         tokio::join!(compare_devices(devices, &question), compare_peers(devices, links, &question));
     let problems = [

@@ -8,18 +8,18 @@ use crdt::sync::Interest;
 use serde_json::{Value, to_value};
 use sync_daemon_engine::neighbours::Neighbour;
 
-use super::channel::{REQUEST, Request};
 use super::device::Device;
 use super::hello::{Hello, Reply};
 use super::key::DeviceId;
+use super::request::{REQUEST, Request};
 use super::sharing::{documents, patterns};
-use super::{Devices, admission, comparison, revocations};
+use super::{Devices, admission};
 
 /// An answer may wait behind a long list of revocations.
-pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Serves the links of all devices that answer questions, until the peer stops.
+/// Serves the links of all devices, until the peer stops.
 pub(super) fn spawn(devices: &Devices) {
     let host = &devices.0.host;
     let neighbours = host.documents.lanes().neighbours();
@@ -42,23 +42,19 @@ pub(super) fn spawn(devices: &Devices) {
     }));
 }
 
-pub(super) struct Session {
+struct Session {
     devices: Devices,
     device: Arc<Device>,
 }
 
 impl Session {
-    pub(super) fn new(devices: Devices, device: Arc<Device>) -> Self {
-        Session { devices, device }
-    }
-
     fn on_link(devices: &Devices, neighbour: &Neighbour) -> Option<Self> {
         let device = devices.0.registry.with_id(neighbour.device()?)?;
-        neighbour.can_answer().then(|| Session::new(devices.clone(), device))
+        Some(Session { devices: devices.clone(), device })
     }
 
     /// Fails once the device has been unpaired or revoked.
-    pub(super) fn check_access(&self) -> io::Result<()> {
+    fn check_access(&self) -> io::Result<()> {
         self.device.granted(&self.devices.0.host.authenticator).map(drop).map_err(io::Error::other)
     }
 
@@ -91,7 +87,7 @@ impl Session {
     }
 
     /// Finds out which of the documents that this daemon mirrors can also arrive through this device.
-    pub(super) async fn update_relayed(&self) -> io::Result<()> {
+    async fn update_relayed(&self) -> io::Result<()> {
         let mut relayed = Interest::default();
         for source in self.devices.0.registry.all() {
             let mirrored = source.mirrored();
@@ -115,18 +111,10 @@ impl Session {
         Ok(())
     }
 
-    pub(super) async fn answer(&self, request: Request) -> io::Result<Value> {
+    async fn answer(&self, request: Request) -> io::Result<Value> {
         self.check_access()?;
         Ok(match request {
             Request::Ping => Value::Null,
-            Request::Revocations(entries) => {
-                let accepted = revocations::accepted(&self.device.record(), entries);
-                self.devices.0.host.authenticator.revocations().merge(accepted);
-                Value::Null
-            }
-            Request::Compare { docs, visited, within } => {
-                to_value(comparison::describe(&self.devices, &self.device, &docs, visited, within).await?)?
-            }
             Request::Relayed(source) => {
                 self.device.mark_following();
                 to_value(self.received_from(source))?

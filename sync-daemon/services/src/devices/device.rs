@@ -18,10 +18,10 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::addresses;
-use super::channel::{Channel, REQUEST, Request};
 use super::hello::{Hello, printable};
 use super::key::DeviceId;
 use super::record::Record;
+use super::request::{REQUEST, Request};
 use super::sharing::Sharing;
 use crate::auth::{Authenticator, Grant};
 
@@ -50,9 +50,6 @@ struct State {
     /// The name and the addresses of each announcement, the latest first.
     announced: VecDeque<(String, Vec<String>)>,
     link: Option<Connection>,
-    channel: Option<Arc<Channel>>,
-    /// Whether the device's release is too old for a channel.
-    is_outdated: bool,
     /// Ends the permissions of all links so far. It is replaced when the record changes, and stays set after unpairing.
     ended: Ended,
     error: Option<String>,
@@ -101,10 +98,6 @@ pub(super) fn unless_revoked(record: &Record, authenticator: &Authenticator) -> 
 }
 
 impl State {
-    fn open_channel(&self) -> Option<Arc<Channel>> {
-        self.channel.clone().filter(|channel| channel.is_open())
-    }
-
     fn warning(&self) -> Option<String> {
         let mut warnings = Vec::from_iter(self.warning_about_revocations().map(str::to_owned));
         let one_sided = self.record.one_sided().join(", ");
@@ -115,17 +108,9 @@ impl State {
     }
 
     fn warning_about_revocations(&self) -> Option<&'static str> {
-        if self.record.may_write_all() {
-            None
-        } else if self.is_outdated {
-            Some("it exchanges no revocations with this daemon until it is upgraded")
-        } else if !self.record.may_revoke() && !self.record.takes_revocations() {
-            Some(
-                "it exchanges no revocations with this daemon; pair again, with a ticket of the side that issues them",
-            )
-        } else {
-            None
-        }
+        (!self.record.may_revoke() && !self.record.takes_revocations()).then_some(
+            "it exchanges no revocations with this daemon; pair again, with a ticket of the side that issues them",
+        )
     }
 
     fn unlink(&mut self, reason: String) {
@@ -155,8 +140,6 @@ impl Device {
             record,
             announced: VecDeque::new(),
             link: None,
-            channel: None,
-            is_outdated: false,
             ended: Ended::default(),
             error: None,
             since_ms: wall_clock_ms(),
@@ -202,8 +185,7 @@ impl Device {
         status.paired_by = record.paired_by;
         status.paired_ms = record.paired_ms;
         status.warning = state.warning();
-        status.misses_revocations =
-            if state.is_outdated { !state.record.may_write_all() } else { !state.record.takes_revocations() };
+        status.misses_revocations = !state.record.takes_revocations();
 
         status.offered = state.record.offered();
         if let Some(theirs) = &record.theirs {
@@ -262,7 +244,6 @@ impl Device {
     pub(super) fn end(&self) {
         self.state.send_modify(|state| {
             state.ended.0.store(true, Ordering::Release);
-            state.channel = None;
             state.unlink("the device was unpaired".to_owned());
         });
         self.news.notify_one();
@@ -272,34 +253,27 @@ impl Device {
         self.state.borrow().ended.is_withdrawn()
     }
 
-    /// Makes a channel the current one, and returns when it no longer is.
-    pub(super) async fn hold_channel(&self, channel: &Arc<Channel>) {
-        self.state.send_modify(|state| state.channel = Some(Arc::clone(channel)));
-        let is_current = |state: &State| state.channel.as_ref().is_some_and(|it| Arc::ptr_eq(it, channel));
-        let _ = self.state.subscribe().wait_for(|state| !is_current(state)).await;
-    }
-
     /// Makes a request of the linked device.
     pub(super) async fn ask<T: DeserializeOwned>(&self, request: Request, within: Duration) -> io::Result<T> {
-        if self.state.borrow().is_outdated {
-            return Err(io::Error::other("it runs an earlier release; upgrade it"));
-        }
+        let neighbour = self.neighbour(within).await?;
+        let answer = timeout(within, neighbour.ask(REQUEST, &request)).await?;
+        Ok(serde_json::from_value(answer.map_err(io::Error::other)?)?)
+    }
+
+    /// The device's latest link. This waits for one that has just begun, as the device introduces itself a moment later.
+    pub(super) async fn neighbour(&self, within: Duration) -> io::Result<Neighbour> {
+        let id = self.id().to_string();
         let deadline = Instant::now() + within;
         let mut links = self.neighbours.changes();
         let mut states = self.state.subscribe();
         loop {
-            if let Some(neighbour) = self.neighbour() {
-                let answer = timeout(within, neighbour.ask(REQUEST, &request)).await?;
-                return Ok(serde_json::from_value(answer.map_err(io::Error::other)?)?);
-            }
-            let channel = self.state.borrow().open_channel();
-            if let Some(channel) = channel {
-                return channel.ask(request, within).await;
+            let latest = self.neighbours.all().into_iter().rfind(|it| it.device() == Some(id.as_str()));
+            if let Some(neighbour) = latest.filter(|it| !it.granted().has_expired()) {
+                return Ok(neighbour);
             }
             if !self.is_linked() || Instant::now() >= deadline {
                 return Err(io::ErrorKind::NotConnected.into());
             }
-            // The device introduces itself, or opens its channel, a moment after the link has begun.
             tokio::select! {
                 biased;
                 () = links.next() => {}
@@ -307,13 +281,6 @@ impl Device {
                 () = sleep_until(deadline) => {}
             }
         }
-    }
-
-    /// The device's latest link, if that carries requests.
-    fn neighbour(&self) -> Option<Neighbour> {
-        let id = self.id().to_string();
-        let latest = self.neighbours.all().into_iter().rfind(|it| it.device() == Some(id.as_str()))?;
-        (latest.can_answer() && !latest.granted().has_expired()).then_some(latest)
     }
 
     pub(super) fn mark_following(&self) {
@@ -338,7 +305,7 @@ impl Device {
         if !self.is_linked() || run == linked {
             return Ok(());
         }
-        // An earlier release cannot be pinged. But a run that comes back after it was replaced is no restart either.
+        // A run that comes back after it was replaced is no restart, even if the linked one is slow to answer.
         let is_back = run != 0 && run == replaced;
         if is_back || self.ask::<()>(Request::Ping, ALIVE_WITHIN).await.is_ok() {
             return Err(
@@ -351,11 +318,10 @@ impl Device {
 
     /// Takes over what the device has said about itself. Returns whether the record has changed.
     pub(super) fn update(&self, hello: &Hello, reached_at: Option<String>) -> bool {
-        self.state.send_if_modified(|State { record, runs, is_outdated, .. }| {
+        self.state.send_if_modified(|State { record, runs, .. }| {
             if runs[0] != hello.run {
                 *runs = [hello.run, runs[0]];
             }
-            *is_outdated = !hello.has_channel();
             let old = record.clone();
             record.name = printable(&hello.name);
             if let Some(reached_at) = reached_at {

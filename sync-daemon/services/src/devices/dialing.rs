@@ -12,15 +12,16 @@ use sync_daemon_store::platform::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsStream;
 
-use super::channel::Request;
 use super::device::{Connection, Device};
 use super::hello::{self, Hello, Reply, printable};
 use super::key::{DeviceId, DeviceKey};
 use super::record::Side;
+use super::request::Request;
 use super::sharing::Sharing;
-use super::{Devices, PairError, Ticket, addresses, older};
+use super::ticket::Secret;
+use super::{Devices, PairError, Ticket, addresses};
 
-pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(200);
+const FIRST_PAUSE: Duration = Duration::from_millis(200);
 /// How long a link may take to come back after its pairing has changed.
 const RESTART_WITHIN: Duration = Duration::from_secs(2);
 /// A link that lasted this long counts as stable, so that the next pause is short again.
@@ -48,11 +49,11 @@ pub(super) async fn join(
     }
     devices.check_carried(&ticket.grant())?;
     let addresses = addresses::merge(ticket.addresses().to_vec());
-    let with_secret = |hello| Hello { secret: Some(ticket.secret()), ..hello };
-    let (hello, dialed) = match greet(&devices, ticket.device(), addresses.clone(), with_secret).await {
+    let secret = Some(ticket.secret());
+    let (hello, dialed) = match greet(&devices, ticket.device(), addresses.clone(), secret).await {
         Ok(Welcomed { stream, address, hello, .. }) => (hello, Some((stream, address))),
         Err(error @ PairError::Unreachable(_)) => {
-            let own = with_secret(devices.hello(devices.port().await?, ticket.device()));
+            let own = Hello { secret, ..devices.hello(devices.port().await?, ticket.device()) };
             let reply = join_on_link(&devices, ticket.device(), own).await.ok_or(error)?;
             (welcome(reply)?, None)
         }
@@ -72,7 +73,7 @@ pub(super) async fn join(
     if let Some((stream, address)) = dialed
         && let Err(reason) = link(&devices, &device, Welcomed { stream, address, hello, said: None }).await
     {
-        device.fail(reason);
+        report_failure(&device, &reason);
     }
     Ok(device.status())
 }
@@ -112,13 +113,8 @@ pub(super) async fn keep_linked(devices: Devices, device: Arc<Device>) {
             return;
         } else if !addresses.is_empty()
             && let Err(reason) = dial(&devices, &device, addresses).await
-            && device.fail(reason.clone())
         {
-            tracing::warn!(
-                device = device.status().name,
-                reason,
-                "cannot connect to a device; will keep trying"
-            );
+            report_failure(&device, &reason);
         }
         let since = Instant::now();
         let next = async {
@@ -138,12 +134,18 @@ pub(super) async fn keep_linked(devices: Devices, device: Arc<Device>) {
     }
 }
 
+/// A device that stays away is logged once, not at every attempt.
+fn report_failure(device: &Device, reason: &str) {
+    if device.fail(reason.to_owned()) {
+        tracing::warn!(device = device.status().name, reason, "cannot connect to a device; will keep trying");
+    }
+}
+
 async fn dial(devices: &Devices, device: &Arc<Device>, addresses: Vec<String>) -> Result<(), String> {
-    let welcomed =
-        greet(devices, device.id(), addresses, |hello| hello).await.map_err(|error| match error {
-            PairError::Unreachable(reason) => reason,
-            error => error.to_string(),
-        })?;
+    let welcomed = greet(devices, device.id(), addresses, None).await.map_err(|error| match error {
+        PairError::Unreachable(reason) => reason,
+        error => error.to_string(),
+    })?;
     // A copy announces itself on the local network like the original.
     device.check_not_copy(welcomed.hello.run).await?;
     link(devices, device, welcomed).await
@@ -152,7 +154,7 @@ async fn dial(devices: &Devices, device: &Arc<Device>, addresses: Vec<String>) -
 /// Starts a link, which then runs in a task of its own.
 async fn link(devices: &Devices, device: &Arc<Device>, welcomed: Welcomed) -> Result<(), String> {
     let (Welcomed { stream, address, hello, said }, host) = (welcomed, &devices.0.host);
-    devices.update(device, &hello, Some(address.clone())).await;
+    devices.update(device, &hello, Some(address)).await;
     let connection = connection(&stream, devices.0.registry.id() < Some(device.id()));
     let connection = connection.map_err(|error| error.to_string())?;
     let link = host.streams.connect(stream, device.granted(&host.authenticator)?).await;
@@ -160,31 +162,8 @@ async fn link(devices: &Devices, device: &Arc<Device>, welcomed: Welcomed) -> Re
         device.check_still_shared(said)?;
     }
     let link = link.map_err(|error| error.to_string())?.with_device(device.id().to_string());
-    let channel = older::keep_channel(devices.clone(), Arc::clone(device), address.clone());
-    let polls = older::keep_polling(devices.clone(), Arc::clone(device), address);
-    let needs_channel = hello.has_channel() && !hello.answers;
-    let needs_polls = !hello.has_channel() && device.record().may_write_all();
-    let running = async move {
-        tokio::select! {
-            biased;
-            reason = link.run() => reason,
-            () = channel, if needs_channel => String::new(),
-            () = polls, if needs_polls => String::new(),
-        }
-    };
-    devices.hold(Arc::clone(device), connection, Box::pin(running));
+    devices.hold(Arc::clone(device), connection, link.run());
     Ok(())
-}
-
-/// Opens a further connection to a linked device.
-pub(super) async fn open_beside(
-    devices: &Devices,
-    id: DeviceId,
-    address: &str,
-    purpose: fn(Hello) -> Hello,
-) -> Result<TlsStream<TcpStream>, PairError> {
-    let welcomed = greet(devices, id, vec![address.to_owned()], purpose).await?;
-    Ok(welcomed.stream)
 }
 
 pub(super) fn connection(stream: &TlsStream<TcpStream>, is_preferred: bool) -> io::Result<Connection> {
@@ -198,12 +177,12 @@ async fn greet(
     devices: &Devices,
     id: DeviceId,
     addresses: Vec<String>,
-    purpose: impl FnOnce(Hello) -> Hello,
+    secret: Option<Secret>,
 ) -> Result<Welcomed, PairError> {
     let port = devices.port().await?;
     let unreachable = |error: io::Error| PairError::Unreachable(error.to_string());
     let (mut stream, address) = find(port.key(), id, &addresses).await.map_err(unreachable)?;
-    let own = purpose(devices.hello(port, id));
+    let own = Hello { secret, ..devices.hello(port, id) };
     let exchange = async {
         hello::send(&mut stream, &own).await?;
         hello::receive(&mut stream, hello::MAX_HELLO).await

@@ -28,24 +28,11 @@ pub(super) struct Hello {
     pub(super) run: u64,
     /// The secret of a ticket, from a device that joins.
     pub(super) secret: Option<Secret>,
-    /// Whether a [poll for revocations](super::older) follows instead of a link.
-    #[serde(default)]
-    pub(super) polls: bool,
-    /// Whether a [control channel](super::channel) follows instead of a link.
-    #[serde(default)]
-    pub(super) controls: bool,
-    /// Whether the sender answers requests on the link, and so needs no control channel.
+    /// Always set. Release 0.6.0 opens a second connection to a device that does not say that it answers on the link.
     #[serde(default)]
     pub(super) answers: bool,
-    /// What the sender lets the receiver do.
+    /// What the sender lets the receiver do. Only a device that is too old to link leaves it out.
     pub(super) sharing: Option<Sharing>,
-}
-
-impl Hello {
-    /// The releases that have no control channel also do not say what they share.
-    pub(super) fn has_channel(&self) -> bool {
-        self.sharing.is_some()
-    }
 }
 
 #[derive(Serialize, Deserialize)]

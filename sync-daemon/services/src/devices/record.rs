@@ -16,7 +16,7 @@ pub(super) struct Record {
     /// What the device may do here.
     #[serde(flatten)]
     pub(super) ours: Sharing,
-    /// What this daemon may do there, as the device has last said. One of an earlier release does not say.
+    /// What this daemon may do there, as the device has last said. The records of release 0.3.0 lack it.
     pub(super) theirs: Option<Sharing>,
     /// The patterns under which this daemon may only read there, and refuses changes for that reason.
     #[serde(default)]

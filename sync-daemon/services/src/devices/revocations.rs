@@ -18,7 +18,7 @@ impl Pairings for Devices {
 }
 
 /// What counts here of a device's entries. Those of a limited device protect only the documents that it shares.
-pub(super) fn accepted(record: &Record, mut entries: Vec<Entry>) -> Vec<Entry> {
+fn accepted(record: &Record, mut entries: Vec<Entry>) -> Vec<Entry> {
     if !record.may_revoke() {
         return Vec::new();
     }

@@ -72,8 +72,6 @@ pub enum KeptReason {
     NoStore,
     /// The other daemon does not let this one read the document.
     Forbidden,
-    /// The other daemon runs release 0.4.0 or an earlier one.
-    Outdated,
     /// The link has ended, or the other daemon's store is not available.
     NoAnswer,
     /// The other daemon cannot read its copy.
@@ -92,7 +90,6 @@ impl fmt::Display for KeptReason {
             Self::NoDaemon => "no linked daemon with write access carries the prefix; link to one that does",
             Self::NoStore => "the other daemon runs in memory; link to one that has a store",
             Self::Forbidden => "the other daemon denies read access; use a token or a pairing that grants it",
-            Self::Outdated => "the other daemon runs release 0.4.0 or an earlier one; upgrade it",
             Self::NoAnswer => "the other daemon could not answer; see this daemon's log, and try again",
             Self::Damaged => "the other daemon's copy is damaged; carry the prefix again to repair it",
             Self::Unsent => "the other daemon lacks some edits or attachments; carry the prefix again to deliver them",

@@ -67,12 +67,3 @@ impl DaemonClient {
         Ok(response)
     }
 }
-
-/// Sends one request on a new connection, whose certificate is checked against the dialer's present authorities.
-pub(crate) async fn send_once(
-    dialer: &Dialer,
-    target: &Target,
-    request: Request<Full<Bytes>>,
-) -> io::Result<Response<Incoming>> {
-    DaemonClient::new(dialer.only_for(target)).send(target, request).await
-}

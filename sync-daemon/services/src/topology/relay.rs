@@ -9,13 +9,15 @@ use sync_daemon_engine::neighbours::{AskError, Neighbour, Neighbours, Topic};
 use sync_daemon_engine::tasks::Tasks;
 use tokio::time::Instant;
 
+use super::Topology;
 use super::report::Report;
 use super::watches::{Watch, after_one_link};
-use super::{MAX_MESSAGE_BYTES, Topology};
 
 const WATCH: Topic<Vec<Watch>, ()> = Topic::new("watch");
 const REPORTS: Topic<Vec<Report>, ()> = Topic::new("reports");
 
+/// The most bytes of reports in one message. If not all fit, the oldest are left out.
+const MAX_MESSAGE_BYTES: usize = 4 << 20;
 /// While somebody watches, each link carries this many bytes of reports away from the watcher, once. In a small network, a
 /// daemon that is then cut off can still show what lay behind the link.
 const UNASKED_BYTES: usize = 6 << 10;
@@ -40,7 +42,7 @@ pub(super) fn start(topology: &Arc<Topology>, neighbours: &Neighbours, tasks: &T
             let sender = from.peer().id.to_string();
             reports.retain(|report| report.id == sender);
         }
-        this.add_reports(reports, Some(from.link()));
+        this.add_reports(reports, from.link());
         ready(Ok(()))
     });
     let this = Arc::clone(topology);

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::report::Report;
 
-pub(super) const MAX_REPORT_BYTES: usize = 384 << 10;
+const MAX_REPORT_BYTES: usize = 384 << 10;
 const MAX_REPORTS: usize = 1000;
 /// How long the last report of a daemon is kept.
 const FORGET_AFTER: Duration = Duration::from_secs(3600);

@@ -2,9 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
-use sync_daemon::internal::http;
-use sync_daemon::{Credentials, Grant, Peer, PeerConfig};
+use serde_json::Value;
+use sync_daemon::{Grant, Peer, PeerConfig, PeerOptions};
 
 use super::{json, reader};
 use crate::support::{PATIENCE, credentials, daemon, free_address, keys, url};
@@ -87,35 +86,15 @@ async fn a_peer_that_never_answered_is_shown_until_it_is_removed() {
 }
 
 #[tokio::test]
-async fn only_daemons_exchange_reports_and_no_reported_address_is_contacted() {
-    let a = Peer::start(member("a", &[])).await.unwrap();
+async fn no_reported_address_is_contacted() {
     let trap = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     trap.set_nonblocking(true).unwrap();
-    let address = format!("ws://{}", trap.local_addr().unwrap());
-    let report = |id: &str| json!({"id": id, "name": id, "address": address, "from a later release": 1});
-    let post = async |credentials: &Credentials, body: Value| {
-        let (to, body) = (url(&a), body.to_string().into_bytes());
-        let (status, body) =
-            http::post_json(credentials, &to, "/sync/network", body, PATIENCE).await.unwrap();
-        let reports = serde_json::from_str::<Value>(&body).unwrap_or_default()["reports"].take();
-        let names = reports.as_array().into_iter().flatten().map(|report| report["name"].as_str().unwrap());
-        (status.as_u16(), Vec::from_iter(names).join(" "))
-    };
-    let writer =
-        |names: &str, daemon| credentials(&Grant { write: vec![names.into()], daemon, ..Grant::default() });
-
-    assert_eq!(post(&writer("*", false), json!({"reports": [report("app")]})).await.0, 403);
-    assert_eq!(post(&writer("*", true), json!({"reports": 7})).await.0, 400);
-    let partial = json!({"reports": [report("partial"), report("hearsay")]});
-    assert_eq!(post(&writer("notes/*", true), partial).await, (200, String::new()));
-    let huge = json!({"id": "huge", "name": "x".repeat(1 << 20)});
-    let old = json!({"id": "old", "name": "old", "figures": {"age_ms": u64::MAX}});
-    let odd = json!({"watched_ms": u64::MAX, "reports": [report(&a.id().to_string()), huge, old]});
-    assert_eq!(post(&writer("*", true), odd).await.0, 200);
-    assert_eq!(post(&writer("*", true), json!({})).await, (200, "a partial".to_owned()));
-
-    // Another daemon learns the address too, and neither of them contacts it.
-    let _b = Peer::start(member("b", &[url(&a)])).await.unwrap();
-    network_becomes(&a, "a b; b>a up").await;
+    let mut options = PeerOptions::default();
+    options.public_url = Some(format!("ws://{}", trap.local_addr().unwrap()));
+    let a = Peer::start(member("a", &[])).await.unwrap();
+    let _b = Peer::start_with(member("b", &[url(&a)]), options).await.unwrap();
+    let c = Peer::start(member("c", &[url(&a)])).await.unwrap();
+    let network = network_becomes(&c, "a b c; b>a up, c>a up").await;
+    assert!(network.to_string().contains(&trap.local_addr().unwrap().to_string()), "{network}");
     assert_eq!(trap.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
 }

@@ -15,13 +15,7 @@ async fn a_write_without_a_condition_succeeds_although_the_hub_has_only_greeted(
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("ws://{}", listener.local_addr().unwrap());
     let site = Server::with(daemon("site", &[url]), PeerOptions::default()).await;
-    // The site also makes plain HTTP requests.
-    let mut socket = loop {
-        let (stream, _) = listener.accept().await.unwrap();
-        if let Ok(socket) = tokio_tungstenite::accept_async(stream).await {
-            break socket;
-        }
-    };
+    let mut socket = tokio_tungstenite::accept_async(listener.accept().await.unwrap().0).await.unwrap();
     let mut hub = Mux::<AnyDoc>::new(Config::new(ReplicaId::from_u128(7), "hub", Role::Daemon), 1);
     // As the dialing side, it greets in each lane without reading anything.
     hub.handle(0, Input::LinkUp { link: LinkId(1), dialed: true });

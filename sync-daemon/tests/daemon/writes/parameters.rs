@@ -71,8 +71,7 @@ async fn every_route_takes_the_parameters_that_are_described_and_no_others() {
         assert_eq!(BTreeSet::from_iter(known.map(str::to_owned)), described, "{route}");
     }
     lenient.sort();
-    let sockets = ["GET /automerge-repo", "GET /hocuspocus", "GET /sync", "GET /yjs/*"];
-    assert_eq!(lenient, [&sockets[..], &["POST /sync/network", "POST /sync/revocations"]].concat());
+    assert_eq!(lenient, ["GET /automerge-repo", "GET /hocuspocus", "GET /sync", "GET /yjs/*"]);
 }
 
 /// A prefix that `URLSearchParams` had encoded matched nothing.

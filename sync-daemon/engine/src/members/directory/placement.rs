@@ -27,10 +27,10 @@ impl Placement<'_> {
     /// The id of the row of a neighbour; `None` if the row of another daemon stands for it.
     pub(super) fn id_of_neighbour(&self, daemon: &Daemon) -> Option<String> {
         let rows = Vec::from_iter(self.table.members_of_store(&daemon.store));
-        // A fleet counts as one member, and an outdated daemon does not say whether it is in one. A namesake is most
+        // A fleet counts as one member, and a bare link does not say whether it leads to one. A namesake is most
         // likely this very daemon before a restart, whose link has not timed out yet.
         let stands_for_it = |other: &&Member| {
-            let is_same = daemon.in_fleet || daemon.is_outdated() || other.daemon.name == daemon.name;
+            let is_same = daemon.in_fleet || !daemon.has_release() || other.daemon.name == daemon.name;
             is_same && self.is_running(other)
         };
         let has_own_row = rows.iter().any(|row| row.daemon.replica == daemon.replica);

@@ -51,9 +51,6 @@ pub(super) fn of(directory: &Directory, now: u64) -> Report {
 /// The members with a store, including this daemon, sorted by their ids.
 pub(super) fn members(directory: &Directory, now: u64) -> Vec<Listed<'_>> {
     let rows = Vec::from_iter(directory.table.members().filter(|member| member.daemon.has_store()));
-    // A daemon of 0.5.0 does not tell its links, so others of its kind may be behind it.
-    let has_outdated_relay =
-        directory.table.members().any(|member| is_outdated_relay(member) && directory.is_connected(member));
     let mut listed = Vec::new();
     for of_store in rows.chunk_by(|a, b| a.daemon.store == b.daemon.store) {
         let is_one = of_store.len() == 1 || of_store.iter().any(|row| row.daemon.in_fleet);
@@ -61,7 +58,7 @@ pub(super) fn members(directory: &Directory, now: u64) -> Vec<Listed<'_>> {
             // Of the daemons of a fleet, the first connected one stands for all.
             let shown = rows.iter().find(|row| directory.is_connected(row)).or(rows.first());
             let Some(shown) = shown else { continue };
-            let mut status = status_of(directory, now, shown, has_outdated_relay);
+            let mut status = status_of(directory, now, shown);
             if is_one {
                 status.id = shown.daemon.store.clone();
             }
@@ -71,19 +68,9 @@ pub(super) fn members(directory: &Directory, now: u64) -> Vec<Listed<'_>> {
     listed
 }
 
-fn is_outdated_relay(member: &Member) -> bool {
-    member.daemon.is_outdated() && member.daemon.offer.is_some()
-}
-
-fn status_of(directory: &Directory, now: u64, member: &Member, has_outdated_relay: bool) -> MemberStatus {
+fn status_of(directory: &Directory, now: u64, member: &Member) -> MemberStatus {
     let sighting = directory.sightings.of(&member.id);
-    let state = if sighting.is_connected {
-        MemberStatus::CONNECTED
-    } else if has_outdated_relay && member.daemon.is_outdated() && !sighting.is_neighbour {
-        MemberStatus::UNKNOWN
-    } else {
-        MemberStatus::MISSING
-    };
+    let state = if sighting.is_connected { MemberStatus::CONNECTED } else { MemberStatus::MISSING };
     let daemon = member.daemon.clone();
     MemberStatus {
         id: member.id.clone(),

@@ -79,15 +79,8 @@ impl Directory {
                 unwritten.push(daemon.clone());
             }
         }
-        for mut daemon in unwritten {
+        for daemon in unwritten {
             let Some(id) = self.placement().id_of_neighbour(&daemon) else { continue };
-            // The offer of a member of 0.5.0 comes by another way, and outlasts its restart.
-            if let Some(Member { daemon: before, .. }) = self.table.member(&id)
-                && daemon.is_outdated()
-                && before.address == daemon.address
-            {
-                daemon.offer = before.offer.clone();
-            }
             self.write_row(now, &id, daemon, true, linked);
         }
     }
@@ -99,7 +92,7 @@ impl Directory {
         let own_rows = Vec::from_iter(rows.filter(|row| row.daemon.replica == daemon.replica));
         match own_rows[..] {
             // A member whose token has been limited while it runs can no longer withdraw its own offer.
-            [row] => contact.is_new && row.daemon.describes_itself() && !daemon.is_outdated(),
+            [row] => contact.is_new && row.daemon.describes_itself() && daemon.has_release(),
             _ => true,
         }
     }

@@ -1,9 +1,9 @@
-//! [`Released`]: migrates the members that release 0.5.0 keeps as records of its store.
+//! [`Released`]: migrates the members that release 0.5.0 has kept as records of its store.
 
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::storage::{SideWrite, Space};
 
-use super::{HEARTBEAT_LASTS_MS, Loaded, PATIENCE};
+use super::{Loaded, PATIENCE};
 use crate::members::directory::Remembered;
 use crate::members::entry::{Daemon, Member};
 use crate::members::table::MAX_MEMBERS;
@@ -22,21 +22,14 @@ impl Released {
         Released { store, loaded: Vec::new() }
     }
 
-    pub(super) async fn add_to(&mut self, loaded: &mut Loaded, now: u64) -> Result<(), PeerError> {
+    pub(super) async fn add_to(&mut self, loaded: &mut Loaded) -> Result<(), PeerError> {
         let scan = self.store.side_scan(Space::Members, &[], None, MAX_MEMBERS);
         let records = self.store.ask(PATIENCE, scan).await?;
         self.loaded.clear();
         for (key, json) in records {
             let Ok(status) = serde_json::from_slice::<MemberStatus>(&json) else { continue };
-            // During the upgrade of a fleet, a daemon of 0.5.0 still renews the records of the sites that it is linked to.
-            let is_fresh = now.saturating_sub(status.last_seen_ms) < HEARTBEAT_LASTS_MS;
-            let is_linked = status.connected && is_fresh && self.store.shared().is_some();
-            if is_linked {
-                loaded.siblings.push(status.replica.clone());
-            } else {
-                self.loaded.push(key);
-            }
-            loaded.rows.push(row_of(status, is_linked));
+            self.loaded.push(key);
+            loaded.rows.push(row_of(status));
         }
         Ok(())
     }
@@ -54,11 +47,10 @@ impl Released {
     }
 }
 
-fn row_of(status: MemberStatus, is_linked: bool) -> Remembered {
-    let MemberStatus { id, name, replica, address, user, since_ms, last_seen_ms, .. } = status;
+fn row_of(status: MemberStatus) -> Remembered {
+    let MemberStatus { id, name, replica, address, user, last_seen_ms, .. } = status;
     let daemon = Daemon { store: id.clone(), replica, name, address, user, ..Daemon::default() };
     // A record about the past gives way to any row that the table has.
-    let serial = if is_linked { since_ms } else { 0 };
-    let member = Member { serial, daemon, id, has_joined: true, is_retired: false };
+    let member = Member { serial: 0, daemon, id, has_joined: true, is_retired: false };
     Remembered { member, last_seen_ms, is_connected: false, is_neighbour: true }
 }

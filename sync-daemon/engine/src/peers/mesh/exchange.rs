@@ -8,13 +8,13 @@ use crdt::sync::mesh::Origin;
 use serde::{Deserialize, Serialize};
 use sync_daemon_store::platform::wall_clock_ms;
 
-use super::{Driver, NOT_NEEDED, lock, outdated};
+use super::{Driver, NOT_NEEDED, lock};
 use crate::members::{Attendance, Author, Directory, Entries, Standing, author_of_row};
 use crate::neighbours::{AskError, Neighbour, Topic};
 
 pub(super) const MEMBERS: Topic<Question, Answer> = Topic::new("members");
 /// The pause between two questions, so that changes that come together share an answer.
-pub(super) const GATHER: Duration = Duration::from_millis(250);
+const GATHER: Duration = Duration::from_millis(250);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -74,15 +74,13 @@ pub(super) async fn answer(
             Ok(Answer { entries, cursor, welcome: Some(welcome) })
         }
         Question::Next { after, .. } => {
-            let news =
-                |directory: &Directory| Some(directory.since(after, from.link())).filter(|it| !it.is_empty());
-            let (entries, cursor) = wait_for_news(&driver, news).await;
+            let (entries, cursor) = wait_for_news(&driver, &from, after).await;
             Ok(Answer { entries, cursor, welcome: None })
         }
     }
 }
 
-pub(super) fn check_asker(driver: &Driver, from: &Neighbour, cluster: Option<&str>) -> Result<(), String> {
+fn check_asker(driver: &Driver, from: &Neighbour, cluster: Option<&str>) -> Result<(), String> {
     if from.granted().has_expired() {
         return Err("the permissions of this link have ended".to_owned());
     }
@@ -92,12 +90,13 @@ pub(super) fn check_asker(driver: &Driver, from: &Neighbour, cluster: Option<&st
     Ok(())
 }
 
-/// Waits until `news` finds something, and returns that with the table's cursor.
-pub(super) async fn wait_for_news<T>(driver: &Driver, news: impl Fn(&Directory) -> Option<T>) -> (T, u64) {
+/// Waits until the table has news for a neighbour since its cursor, and returns them with the table's cursor.
+async fn wait_for_news(driver: &Driver, asker: &Neighbour, after: u64) -> (Entries, u64) {
     let mut changes = driver.members.changes();
     loop {
-        if let Some(found) = driver.members.read(|directory| Some((news(directory)?, directory.cursor()))) {
-            return found;
+        let (entries, cursor) = driver.members.read(|it| (it.since(after, asker.link()), it.cursor()));
+        if !entries.is_empty() {
+            return (entries, cursor);
         }
         // The driver holds the sender, so the channel cannot close.
         let _ = changes.changed().await;
@@ -113,16 +112,11 @@ pub(super) async fn follow(driver: Arc<Driver>, neighbour: Neighbour) {
     if link.has_moved() {
         return neighbour.disconnect(NOT_NEEDED);
     }
-    if is_trusted(&driver, &neighbour) {
-        let mut result = learn(&mut link).await;
-        if matches!(result, Err(AskError::Refused(_))) && link.attendance.is_none() {
-            result = outdated::learn(&mut link).await;
-        }
-        if let Err(error @ (AskError::Outdated | AskError::Refused(_))) = result
-            && let Some(peer) = neighbour.url()
-        {
-            tracing::warn!(peer, %error, "cannot learn addresses from a peer; it needs --mesh too");
-        }
+    if is_trusted(&driver, &neighbour)
+        && let Err(error @ (AskError::Bare | AskError::Refused(_))) = learn(&mut link).await
+        && let Some(peer) = neighbour.url()
+    {
+        tracing::warn!(peer, %error, "cannot learn addresses from a peer; it needs --mesh too");
     }
     if link.origin == Origin::Learned {
         return neighbour.disconnect(NOT_NEEDED);
@@ -164,7 +158,7 @@ async fn learn(link: &mut Link<'_>) -> Result<(), AskError> {
     let source = Some(neighbour.link());
     let standing = Standing { is_trusted: welcome.is_trusted, user: welcome.user };
     let unknown = driver.members.read(|directory| directory.lacked_by(&digest, &welcome.digest, &entries));
-    link.admit(Author::Itself, standing, |directory| directory.merge(wall_clock_ms(), entries, source));
+    link.admit(standing, |directory| directory.merge(wall_clock_ms(), entries, source));
     if neighbour.is_dialed() && !unknown.is_empty() {
         driver.members.change(|directory| directory.drop_unknown(wall_clock_ms(), &unknown));
     }
@@ -178,9 +172,9 @@ async fn learn(link: &mut Link<'_>) -> Result<(), AskError> {
 }
 
 /// A link as the mesh and the table know it. They learn of its end when this is dropped.
-pub(super) struct Link<'a> {
-    pub(super) driver: &'a Driver,
-    pub(super) neighbour: &'a Neighbour,
+struct Link<'a> {
+    driver: &'a Driver,
+    neighbour: &'a Neighbour,
     /// The learned address that has led to it.
     learned_as: Option<String>,
     origin: Origin,
@@ -208,7 +202,7 @@ impl<'a> Link<'a> {
     }
 
     /// Counts the neighbour as a member of the mesh. `learn` takes its first answer.
-    pub(super) fn admit(&mut self, author: Author, standing: Standing, learn: impl FnOnce(&mut Directory)) {
+    fn admit(&mut self, standing: Standing, learn: impl FnOnce(&mut Directory)) {
         let Link { driver, neighbour, origin, .. } = *self;
         // The other side has seen this daemon's token only if this one has dialed it.
         let standing = neighbour.is_dialed().then_some(standing);
@@ -218,7 +212,7 @@ impl<'a> Link<'a> {
                 mesh.set_accepted(standing.is_trusted || !driver.requires_tokens());
             }
         });
-        self.attendance = Some(driver.members.attend(neighbour, author, |directory| {
+        self.attendance = Some(driver.members.attend(neighbour, Author::Itself, |directory| {
             if let Some(standing) = standing {
                 directory.set_standing(standing);
             }

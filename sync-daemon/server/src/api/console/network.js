@@ -67,7 +67,7 @@ const showMembers = table(byId('members'), member => `${member.id} ${member.repl
   { title: 'Member', text: member => member.name || '(no name)' },
   { title: 'State', text: member => memberHealth(member).label, style: member => `state ${memberHealth(member).style}` },
   { title: 'Last seen', layout: 'number', text: lastSeen },
-  { title: 'Release', text: member => member.release || '0.5.0 or earlier' },
+  { title: 'Release', text: member => member.release || 'unknown' },
   { title: 'Id', text: member => member.id },
   { title: 'Address', layout: 'wide', text: member => member.address },
 ]))

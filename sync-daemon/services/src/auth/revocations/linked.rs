@@ -6,16 +6,18 @@
 #[cfg(test)]
 mod tests;
 
+use std::convert::Infallible;
 use std::future::ready;
 use std::sync::Arc;
+use std::time::Duration;
 
 use sync_daemon_engine::neighbours::{AskError, Neighbour, Neighbours, Topic};
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_engine::tasks::Tasks;
 use sync_daemon_store::throttle::warn_throttled;
 
+use super::Entry;
 use super::list::List;
-use super::{Entry, PAUSE};
 use crate::auth::Authenticator;
 
 /// Names a digest, and asks whether the receiver's differs.
@@ -23,6 +25,8 @@ const OFFER: Topic<String, bool> = Topic::new("revocations-differ");
 const ENTRIES: Topic<Vec<Entry>, ()> = Topic::new("revocations");
 /// More changes than this are offered first, because they may have come from that very neighbour.
 const MAX_UNOFFERED: usize = 16;
+/// The pause between two messages to a daemon, in which a burst of changes accumulates.
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// The rules for paired devices, which are named by their ids.
 pub trait Pairings: Send + Sync + 'static {
@@ -53,8 +57,13 @@ pub fn spawn(
     tasks.spawn(neighbours.for_each(move |neighbour| {
         let exchange = Arc::clone(&exchange);
         async move {
-            if let Err(error) = exchange.keep_informed(&neighbour).await {
-                tracing::debug!(peer = neighbour.peer().name, %error, "a link carries no revocations");
+            let Err(error) = exchange.keep_informed(&neighbour).await;
+            let peer = &neighbour.peer().name;
+            // Every other cause is intended, or ends the link too.
+            if matches!(error, AskError::Bare) && exchange.authenticator.is_required() {
+                warn_throttled!(peer, %error, "a link carries no revocations");
+            } else {
+                tracing::debug!(peer, %error, "a link carries no revocations");
             }
         }
     }));
@@ -104,7 +113,7 @@ impl Exchange {
         Ok(())
     }
 
-    async fn keep_informed(&self, neighbour: &Neighbour) -> Result<(), AskError> {
+    async fn keep_informed(&self, neighbour: &Neighbour) -> Result<Infallible, AskError> {
         self.check_partner(neighbour).map_err(AskError::Refused)?;
         let revocations = self.authenticator.revocations();
         let mut changes = revocations.0.list.subscribe();

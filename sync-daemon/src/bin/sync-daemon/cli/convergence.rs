@@ -12,7 +12,7 @@ use sync_daemon_services::devices::Comparison;
 
 use super::backup::progress::count;
 use super::client::Client;
-use super::inspect::describe_dropped;
+use super::inspect::{describe_dropped, describe_links};
 use super::{NOT_CONVERGED, SUCCESS, members, natural};
 use crate::output::{self, WriteError, outln};
 use discovery::Discovery;
@@ -176,8 +176,8 @@ impl Survey {
         peers.retain(|id, _| !self.has_answered(id));
         for name in SortedSet::from_iter(peers.into_values()) {
             problems.push(format!(
-                "{name} or a daemon behind it runs release 0.4.0 or an earlier one, so some daemons cannot be \
-                 compared from here; upgrade it, or run this check there"
+                "{name} or a daemon behind it has a link that carries only documents, so some daemons cannot \
+                 be compared from here; run this check there"
             ));
         }
         problems
@@ -375,7 +375,8 @@ impl Survey {
         for status in self.statuses() {
             let of_mesh = status.mesh_problems.iter().filter(|problem| told.insert(*problem));
             warnings.extend(of_mesh.map(|problem| format!("warning: {problem}")));
-            for warning in status.copies.iter().cloned().chain(describe_dropped(status)) {
+            let copies = status.copies.iter().cloned();
+            for warning in copies.chain(describe_dropped(status)).chain(describe_links(status)) {
                 warnings.push(format!("warning from {}: {warning}", status.name));
             }
         }

@@ -58,7 +58,7 @@ pub(super) struct PairArgs {
     #[arg(long, value_name = "PATTERN", value_parser = pattern, value_delimiter = ',')]
     write: Vec<String>,
     /// Lifetime of the ticket, at most 7d. The pairing itself does not expire
-    #[arg(long = "for", value_name = "DURATION", value_parser = super::duration, default_value = "10m")]
+    #[arg(long = "for", value_name = "DURATION", value_parser = crdt_input::duration, default_value = "10m")]
     lifetime: Duration,
     /// Show the QR code even if standard error is not a terminal
     #[arg(long)]
@@ -211,7 +211,7 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     // A ticket that a mail program has wrapped arrives as several arguments.
     let mut text = ticket.concat();
     if text == "-" {
-        std::io::stdin().take(MAX_INPUT).read_to_string(&mut text).context("cannot read the ticket")?;
+        text = crdt_input::read(std::io::stdin().take(MAX_INPUT)).context("cannot read the ticket")?;
     }
     let ticket: Ticket = text.parse()?;
     let before = paired(&options.client).await?;
@@ -228,6 +228,8 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     outln!("the revocations of {} also hold here", device.name)?;
     if let Some(before) = before.iter().find(|other| other.id == device.id) {
         note_ended(before, &device);
+    } else if let Some(error) = &device.error {
+        errln!("warning: the two are not linked yet: {error}");
     }
     if !device.mirrored.is_empty() {
         errln!(
@@ -239,7 +241,7 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     Ok(())
 }
 
-/// The devices of a daemon. One that cannot list them, such as an early release, has none.
+/// The devices of a daemon. If it refuses to list them, there are none, and the next request reports the cause.
 pub(super) async fn paired(client: &Client) -> anyhow::Result<Vec<DeviceStatus>> {
     let (_, list) = client.request(Method::GET, ROUTE, client.timeout()).await?;
     Ok(serde_json::from_str::<Paired>(&list).unwrap_or_default().devices)

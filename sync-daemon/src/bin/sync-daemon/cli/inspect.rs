@@ -110,7 +110,7 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!("{}", describe_outage(peer))?;
     }
     super::members::show_missing(&status.members)?;
-    for problem in &status.mesh_problems {
+    for problem in status.mesh_problems.iter().chain(&describe_links(&status)) {
         outln!("warning: {problem}")?;
     }
     if !status.withheld.is_empty() {
@@ -167,9 +167,7 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         super::members::show_table(&status.all_members())?;
     }
     super::devices::show(&status.devices)?;
-    if let Some(clients) = describe_clients(&status) {
-        outln!("{clients}")?;
-    }
+    outln!("{}", describe_clients(&status))?;
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     outln!(
         "{}{}, {} in memory, using about {} MiB{}",
@@ -203,6 +201,20 @@ fn describe_expiry(ExpiringPrefix { prefix, in_ms, .. }: &ExpiringPrefix) -> Str
     }
 }
 
+/// Says which daemons were refused because of their release, and which links carry no revocations.
+pub(super) fn describe_links(status: &Status) -> Vec<String> {
+    let too_old = status.too_old.iter().map(|daemon| {
+        format!("{daemon} was refused in the last ten minutes, because it needs release 0.6.0 or a later one")
+    });
+    let bare = status.links.iter().filter(|link| link.bare).map(|link| {
+        format!(
+            "revocations do not cross the link to {}. If a proxy is in between, let it pass on the headers that start with sync-",
+            link.name
+        )
+    });
+    too_old.chain(bare).collect()
+}
+
 /// Says which dropped copies a daemon keeps, if any.
 pub(super) fn describe_dropped(status: &Status) -> Option<String> {
     (status.dropped_copies > 0).then(|| {
@@ -233,10 +245,6 @@ fn describe_fleet(fleet: &FleetStatus) -> String {
 
 /// Says why a configured peer is down, for how long, and what it has missed.
 fn describe_outage(peer: &PeerStatus) -> String {
-    // An older daemon reports no more than the cause.
-    if peer.since_ms == 0 {
-        return peer.to_string();
-    }
     let name = peer.name.as_ref().map(|name| format!("{name}, ")).unwrap_or_default();
     let down = describe_duration(sync_daemon::wall_clock_ms().saturating_sub(peer.since_ms));
     format!("{peer} ({name}down for {down}, behind by {})", describe_lag(peer.behind, peer.lag_ms))
@@ -254,15 +262,15 @@ pub(super) fn describe_duration(ms: u64) -> String {
     }
 }
 
-/// The number of clients by protocol, and their traffic. An older daemon does not report them.
-fn describe_clients(status: &Status) -> Option<String> {
-    let total = status.clients.values().copied().reduce(usize::saturating_add)?;
+/// The number of clients by protocol, and their traffic.
+fn describe_clients(status: &Status) -> String {
+    let total = status.clients.values().copied().fold(0, usize::saturating_add);
     let connected = status.clients.iter().filter(|(_, count)| **count > 0);
     let kinds: Vec<String> = connected.map(|(protocol, count)| format!("{count} {protocol}")).collect();
     let kinds = if kinds.is_empty() { String::new() } else { format!(" ({})", kinds.join(", ")) };
     let (sent, received) = (status.client_traffic.bytes_out, status.client_traffic.bytes_in);
     let clients = count(total as u64, "client");
-    Some(format!("{clients}{kinds}; {sent} B sent to clients and {received} B received since the start"))
+    format!("{clients}{kinds}; {sent} B sent to clients and {received} B received since the start")
 }
 
 pub(crate) async fn get(args: GetArgs) -> anyhow::Result<u8> {

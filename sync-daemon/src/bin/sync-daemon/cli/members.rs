@@ -11,7 +11,7 @@ pub(super) const RETIRE_HINT: &str =
 
 pub(super) fn show_table(members: &[MemberStatus]) -> Result<(), WriteError> {
     let row = |member: &MemberStatus| {
-        let release = if member.release.is_empty() { "0.5.0 or earlier" } else { &member.release };
+        let release = if member.release.is_empty() { "unknown" } else { &member.release };
         let last_seen = match time_away(member) {
             _ if member.connected => "now".to_owned(),
             Some(away) => format!("{away} ago"),

@@ -107,7 +107,7 @@ async fn list(args: &RevokeArgs) -> anyhow::Result<()> {
 
 async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
     let token = match args.token.as_deref() {
-        Some("-") => Some(std::io::read_to_string(std::io::stdin()).context("cannot read the token")?),
+        Some("-") => Some(crdt_input::read(std::io::stdin()).context("cannot read the token")?),
         Some(name) if std::path::Path::new(name).is_file() => {
             bail!("{name} is a file, not a token; use `--token - < FILE`")
         }
@@ -116,15 +116,20 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
     let token = token.as_deref().map(without_scheme).map(str::to_owned);
     // A device links under its id as the subject.
     let user = args.user.clone().or(args.device.clone());
-    let [user, token, token_id] = [&user, &token, &args.token_id]
-        .map(|text| text.as_deref().map(|text| text.trim_start_matches('\u{feff}').trim()));
+    let [user, token, token_id] =
+        [&user, &token, &args.token_id].map(|text| text.as_deref().map(crdt_input::trim));
     let body = json!({ "user": user, "token": token, "token_id": token_id });
     let path = if args.undo { format!("{ROUTE}/undo") } else { ROUTE.to_owned() };
-    // The revocation may end the token of this command, so the devices are asked for first.
+    // The revocation may end the token of this command, so the devices and the links are asked for first.
     let devices = super::devices::paired(&args.client).await?;
+    // If the status is refused, so is the revocation, which reports the cause.
+    let links = args.client.status_of_prefix("", 0).await.map(|status| status.links).unwrap_or_default();
     let answer = args.client.send_json(Method::POST, &path, &body, args.client.timeout()).await?;
     if answer.0.is_success() {
         note_devices(&devices, args.device.as_deref());
+        for link in links.iter().filter(|link| link.bare) {
+            errln!("warning: revocations do not cross the link to {}; run this command there too", link.name);
+        }
     }
     let Some(Changed { revocation, saved }) = args.read(answer)? else { return Ok(()) };
     let kind = if args.device.is_some() { "device" } else { revocation.kind() };
@@ -165,7 +170,7 @@ fn device_id(text: &str) -> Result<String, &'static str> {
 
 /// A token that may have been copied from an `Authorization` header.
 fn without_scheme(text: &str) -> &str {
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = crdt_input::trim(text);
     text.split_once(' ')
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
         .map_or(text, |(_, token)| token)

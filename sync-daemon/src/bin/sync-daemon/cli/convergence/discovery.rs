@@ -1,5 +1,6 @@
 //! [`Discovery`]: follows the links from one daemon to all others.
 
+use anyhow::anyhow;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use hyper::StatusCode;
 use sync_daemon::LinkStatus;
@@ -79,17 +80,15 @@ impl Discovery {
     }
 
     async fn ask(&self, route: &Route, link: &LinkStatus) -> Result<Member, Failure> {
+        if link.bare {
+            return self.dial(link).await.map_err(Failure::Problem);
+        }
         let error = match route.status("", self.list).await {
             Ok(status) if status.id == link.id => return Ok(Member { route: route.clone(), status }),
-            // An early release ignores `via`, and answers for itself.
-            Ok(_) => return self.dial(link).await.map_err(Failure::Problem),
+            Ok(status) => anyhow!("another daemon, {}, has answered", status.name),
             Err(error) => error,
         };
         match error.downcast_ref().map(Refused::status) {
-            // One end of the link runs release 0.4.0 or an earlier one.
-            Some(StatusCode::BAD_REQUEST | StatusCode::MISDIRECTED_REQUEST) => {
-                self.dial(link).await.map_err(Failure::Problem)
-            }
             // The user's own token may allow more than the link does.
             Some(StatusCode::CONFLICT | StatusCode::FORBIDDEN) if self.others.has_token() => {
                 self.dial(link).await.map_err(|_| Failure::Limited)

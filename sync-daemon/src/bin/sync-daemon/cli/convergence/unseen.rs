@@ -22,18 +22,15 @@ pub(super) fn find(statuses: &[&Status], is_whole: bool) -> Vec<Unseen> {
     let stores = SortedSet::from_iter(replicas.iter().map(|id| store_of(id)));
 
     let mut unseen: Vec<Unseen> = Vec::new();
-    for (number, status) in statuses.iter().enumerate() {
-        // A daemon of 0.5.0 lists only its former neighbours as members, and the others in `mesh`.
-        let offered = status.mesh.iter().filter(|_| number == 0 && !status.in_mesh);
-        let offered = offered.filter(|it| status.members.iter().all(|member| member.id != it.id));
-        for member in status.members.iter().chain(offered) {
+    for status in statuses {
+        for member in &status.members {
             let is_seen = if is_known_by_replica(status, member) {
                 replicas.contains(&member.replica)
             } else {
                 stores.contains(&member.id)
             };
-            // Such a member may be behind a daemon that has not said whom it is linked to.
-            let is_unsure = !member.connected && (!member.is_missing() || member.replica.is_empty());
+            // A member that is known only from a saved address may be behind a daemon that has not said whom it is linked to.
+            let is_unsure = member.is_missing() && member.replica.is_empty();
             if !is_seen && (is_whole || !is_unsure) {
                 unseen.push(Unseen { observer: status.name.clone(), member: member.clone() });
             }
