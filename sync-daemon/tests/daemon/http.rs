@@ -312,14 +312,15 @@ async fn commands_and_links_work_under_a_path_prefix() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_may_name_only_the_websocket_endpoint() {
+async fn a_write_reaches_a_daemon_whose_address_names_only_the_websocket_endpoint() {
     let dir = tempfile::tempdir().unwrap();
     let peer = start_in(&dir, daemon("d", &[])).await;
     let front =
         proxy(peer.local_addr().unwrap(), &[("/custom/sync", "/sync"), ("/ws", "/sync"), ("/", "/")]).await;
     for (n, path) in ["/custom/sync", "/ws"].into_iter().enumerate() {
         expect(&format!("put a x={n} --to ws://{front}{path}"), 0, "saved in a").await;
-        expect(&format!("get a x --to ws://{front}{path}"), 0, &n.to_string()).await;
+        expect(&format!("get a x --to ws://{front}"), 0, &n.to_string()).await;
+        expect(&format!("status --to ws://{front}{path}"), 1, "check the path in --to").await;
     }
     expect(&format!("delete a --to ws://{front}/typo/sync"), 1, "not found").await;
 }

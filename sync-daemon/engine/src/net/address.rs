@@ -109,11 +109,6 @@ impl Target {
         self.port
     }
 
-    /// The WebSocket endpoint or, behind a proxy, possibly the prefix of all routes.
-    pub fn path(&self) -> &str {
-        &self.path
-    }
-
     pub(crate) fn allows_open(&self) -> bool {
         self.allows_open
     }
@@ -143,13 +138,8 @@ impl Target {
     }
 
     /// Whether the daemon's routes are below a path, as behind a proxy.
-    pub fn has_prefix(&self) -> bool {
+    fn has_prefix(&self) -> bool {
         !self.prefix().is_empty()
-    }
-
-    /// The same host, without a path prefix.
-    pub fn at_root(&self) -> Target {
-        Target { path: ENDPOINT.to_owned(), ..self.clone() }
     }
 
     /// The path and query for a route such as `/v1/status?list=0`.
@@ -189,7 +179,7 @@ impl Target {
         (!self.path.trim_end_matches('/').ends_with(ENDPOINT)).then(|| self.url_of(&self.route(ENDPOINT)))
     }
 
-    /// The URL for a daemon to announce. With a prefix it names the endpoint, as earlier releases expect.
+    /// The URL for a daemon to announce. With a prefix it names the endpoint, which saves a dialer its first attempt.
     pub fn announced(&self) -> String {
         self.url_of(&if self.has_prefix() { format!("{}{ENDPOINT}", self.prefix()) } else { String::new() })
     }

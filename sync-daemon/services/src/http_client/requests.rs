@@ -19,8 +19,6 @@ use super::daemon::DaemonClient;
 
 /// The maximum length of an answer that is read at once.
 const MAX_ANSWER: usize = 256 << 20;
-/// The routes that clients of earlier releases requested at the root of a host, whatever path the address had.
-const ROOT_ROUTES: [&str; 4] = ["/v1/status", "/v1/doc/", "/healthz", "/readyz"];
 const PROBLEM_DETAILS: &[u8] = b"application/problem+json";
 /// A body of at least this many bytes may take long to arrive.
 const LONG_BODY: usize = 2 << 10;
@@ -219,15 +217,7 @@ pub async fn stream(
     within: Duration,
 ) -> anyhow::Result<Answer> {
     let Connection { client, target, pulse, .. } = Connection::new(credentials, address)?;
-    let send = async {
-        let response = send_empty(&client, &target, method.clone(), path).await?;
-        let may_be_at_root = is_missing(&response) && ROOT_ROUTES.iter().any(|route| path.starts_with(route));
-        if may_be_at_root && is_only_an_endpoint(&client, &target).await? {
-            return send_empty(&client, &target.at_root(), method, path).await;
-        }
-        Ok(response)
-    };
-    let response = limit(&pulse, within, send).await?;
+    let response = limit(&pulse, within, send_empty(&client, &target, method, path)).await?;
     Ok(Answer { response, pulse, within })
 }
 
@@ -238,20 +228,6 @@ async fn send_empty(
     path: &str,
 ) -> anyhow::Result<Response<Incoming>> {
     Ok(client.send(target, Request::builder().method(method).uri(path).body(Full::default())?).await?)
-}
-
-fn is_missing(response: &Response<Incoming>) -> bool {
-    [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED, StatusCode::UPGRADE_REQUIRED]
-        .contains(&response.status())
-}
-
-/// Whether a proxy passes only the WebSocket endpoint under the target's path, and no other routes.
-async fn is_only_an_endpoint(client: &DaemonClient, target: &Target) -> anyhow::Result<bool> {
-    if !target.has_prefix() || !is_missing(&send_empty(client, target, Method::GET, "/healthz").await?) {
-        return Ok(false);
-    }
-    let endpoint = send_empty(client, &target.at_root(), Method::GET, target.path()).await?;
-    Ok(endpoint.status() == StatusCode::UPGRADE_REQUIRED)
 }
 
 /// Posts a JSON body. The request is sent only once.

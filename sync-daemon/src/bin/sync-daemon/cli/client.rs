@@ -47,11 +47,7 @@ fn parse_address(text: &str) -> Result<Address, StartError> {
 
 /// Parses a number of seconds, or a duration with a unit.
 pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = match text.trim().parse::<f64>() {
-        Ok(seconds) if seconds >= 0.0 => Duration::from_secs_f64(seconds.min(MAX_TIMEOUT.as_secs_f64())),
-        _ => super::duration(text.trim())?,
-    };
-    Ok(timeout.min(MAX_TIMEOUT))
+    Ok(crdt_input::seconds_or_duration(text)?.min(MAX_TIMEOUT))
 }
 
 /// The credentials for outgoing connections.
@@ -113,17 +109,14 @@ impl Client {
         self.fetch_status("/v1/status").await
     }
 
-    /// The daemon's `--cluster-size`. Earlier releases report it only in their status, which needs more rights.
+    /// The daemon's `--cluster-size`. Unlike the status, any token may read it.
     pub(super) async fn cluster_size(&self) -> anyhow::Result<Option<usize>> {
         #[derive(serde::Deserialize)]
         struct Cluster {
             cluster_size: Option<usize>,
         }
         let (status, body) = self.request(Method::GET, "/v1/cluster", self.timeout).await?;
-        match serde_json::from_str::<Cluster>(&body) {
-            Ok(cluster) if status.is_success() => Ok(cluster.cluster_size),
-            _ => Ok(self.status().await?.cluster_size),
-        }
+        Ok(self.parse::<Cluster>(status, &body)?.cluster_size)
     }
 
     /// Fetches the status of the documents whose names start with `prefix`, listing at most `limit` of them.
@@ -140,10 +133,15 @@ impl Client {
         {
             body = cause;
         }
+        self.parse(status, &body)
+    }
+
+    /// The JSON of a response, or the daemon's refusal.
+    fn parse<T: serde::de::DeserializeOwned>(&self, status: StatusCode, body: &str) -> anyhow::Result<T> {
         if !status.is_success() {
-            return Err(self.refused(status, &body));
+            return Err(self.refused(status, body));
         }
-        serde_json::from_str(&body)
+        serde_json::from_str(body)
             .with_context(|| format!("unexpected response from {}; is it a sync-daemon?", self.host()))
     }
 

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use anyhow::{Context, bail};
 use clap::Args;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use serde::Deserialize;
 use sync_daemon::internal::http;
 
@@ -122,9 +122,6 @@ async fn request_deletion(client: &Client, prefix: &str, is_dry_run: bool) -> an
 
 async fn request_for_prefix(client: &Client, method: Method, path: &str) -> anyhow::Result<String> {
     let (status, body) = client.request(method, path, client.timeout()).await?;
-    if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) {
-        bail!("{} runs a release that cannot delete prefixes; upgrade it", client.host());
-    }
     if status.is_success() { Ok(body) } else { Err(client.refused(status, &body)) }
 }
 

@@ -2,13 +2,13 @@
 
 use anyhow::Context;
 use clap::Args;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use sync_daemon::internal::http;
 use sync_daemon::{DocInfo, DocPage, DocQuery};
 
 use super::SUCCESS;
 use super::client::Client;
-use crate::output::{self, errln, escape, outln};
+use crate::output::{self, escape, outln};
 
 /// The first page is small, so that the output starts at once.
 const FIRST_PAGE: usize = 1000;
@@ -60,26 +60,12 @@ async fn fetch(args: &DocsArgs, after: &str) -> anyhow::Result<(Vec<DocInfo>, Op
     let limit = if after.is_empty() { FIRST_PAGE } else { DocQuery::MAX_LIMIT };
     let path = format!("/v1/docs?limit={limit}&prefix={prefix}&contains={contains}&after={after}");
     let (status, body) = args.client.request(Method::GET, &path, args.client.timeout()).await?;
-    if status == StatusCode::NOT_FOUND {
-        return Ok((fetch_from_status(args).await?, None));
-    }
     if !status.is_success() {
         return Err(args.client.refused(status, &body));
     }
     let page: DocPage = serde_json::from_str(&body)
         .with_context(|| format!("unexpected response from {}; is it a sync-daemon?", args.client.host()))?;
     Ok((page.docs, page.next))
-}
-
-/// Older daemons list documents only in their status, and only a limited number.
-async fn fetch_from_status(args: &DocsArgs) -> anyhow::Result<Vec<DocInfo>> {
-    let mut status = args.client.status_of_prefix(&args.prefix, usize::MAX).await?;
-    if status.docs.len() < status.documents {
-        let (listed, all) = (status.docs.len(), status.documents);
-        errln!("this daemon lists only {listed} of {all} documents; pass a PREFIX to narrow the list");
-    }
-    status.docs.retain(|doc| doc.name.to_lowercase().contains(&args.contains.to_lowercase()));
-    Ok(serde_json::from_value(serde_json::to_value(status.docs)?)?)
 }
 
 /// Prints the pages as one table or one JSON array.

@@ -1,7 +1,7 @@
 //! Runs a command that writes, and reports its outcome.
 //!
-//! The daemon is asked to run the command itself. If it does not offer that, the command runs on a temporary
-//! replica, which has to download the document and adds a writer to it.
+//! The daemon is asked to run the command itself. If that request cannot get through, as with a proxy that passes only
+//! WebSocket, the command runs on a temporary replica, which has to download the document and adds a writer to it.
 
 mod keyed;
 
@@ -114,17 +114,7 @@ impl Destination {
             Err(_) => {
                 let session = self.connect(started.elapsed()).await?;
                 let events = command.run(session.peer().documents(), &self.doc).await?;
-                let reply = session.finish_write(&events, self.disks).await?;
-                let is_unanswered = matches!((&reply.outcome, reply.disks), (CommandOutcome::Pending, 0));
-                if is_unanswered
-                    && session.peer().read_any(&self.doc, |doc| doc.as_typed().is_some()).await? == Some(true)
-                {
-                    bail!(
-                        "timed out waiting for the daemon to acknowledge the write; a daemon of an earlier release \
-                         refuses counters and sets, and says so in its log"
-                    );
-                }
-                reply
+                session.finish_write(&events, self.disks).await?
             }
         };
         self.report(reply)

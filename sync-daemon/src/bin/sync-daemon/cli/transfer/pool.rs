@@ -26,7 +26,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// How long a rate limit may refuse all requests, in addition to `--timeout`.
 const RATE_LIMIT_PATIENCE: Duration = Duration::from_secs(60);
 
-const TOO_OLD: &str = "it does not support this command; upgrade it, or check the path in --to";
+const NOT_A_DAEMON: &str = "a proxy or another server answered; check the path in --to";
 
 /// Bounds the bytes in flight. Clones share the bound.
 #[derive(Clone)]
@@ -141,19 +141,17 @@ async fn read_reply(request: &Request<Bytes>, answer: Answer) -> anyhow::Result<
         let is_as_asked =
             request.headers().get(ACCEPT).is_none_or(|asked| media_type.starts_with(asked.as_bytes()));
         let body = answer.bytes().await?;
-        // Earlier releases send JSON whatever the request asks for.
+        // The page of another server must not be saved as a document.
         return Ok(if is_as_asked {
             Reply::Accepted(body)
         } else {
-            Reply::Refused { status: StatusCode::NOT_IMPLEMENTED, reason: TOO_OLD.to_owned() }
+            Reply::Refused { status: StatusCode::NOT_IMPLEMENTED, reason: NOT_A_DAEMON.to_owned() }
         });
     }
     let problem = answer.problem().await?;
-    let reason = match status {
-        StatusCode::METHOD_NOT_ALLOWED => TOO_OLD.to_owned(),
-        _ if problem.code.is_empty() => format!("a proxy or another server answered {status}"),
-        _ => problem.detail,
-    };
+    let is_foreign = problem.code.is_empty();
+    let reason =
+        if is_foreign { format!("a proxy or another server answered {status}") } else { problem.detail };
     Ok(Reply::Refused { status, reason })
 }
 

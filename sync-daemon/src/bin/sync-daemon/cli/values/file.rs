@@ -40,7 +40,7 @@ pub(super) struct FileArgs {
     /// Match the elements of an array by this field, as in /rows/*/sku
     #[arg(long, requires = "file", value_name = "POINTER")]
     key: Vec<String>,
-    /// Let the records at this JSON pointer move to other lists and keys. Older daemons and apps then refuse the document
+    /// Let the records at this JSON pointer move to other lists and keys
     #[arg(long, requires = "file", value_name = "POINTER")]
     movable: Vec<String>,
     /// Let records move, keep deleted ones in the trash, and leave templates and resets to --template and --resettable
@@ -119,13 +119,5 @@ fn read(file: Option<&Path>) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(MAX_REQUEST_BYTES as u64 + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() <= MAX_REQUEST_BYTES, "it is larger than {} MiB", MAX_REQUEST_BYTES >> 20);
-    // Windows PowerShell writes UTF-16 when output is redirected to a file.
-    let decode = match bytes.first_chunk() {
-        Some(b"\xff\xfe") => u16::from_le_bytes,
-        Some(b"\xfe\xff") => u16::from_be_bytes,
-        _ => return Ok(bytes),
-    };
-    let (units, rest) = bytes.as_chunks();
-    ensure!(rest.is_empty(), "it ends in the middle of a UTF-16 character");
-    Ok(String::from_utf16(&units.iter().copied().map(decode).collect::<Vec<_>>())?.into_bytes())
+    Ok(crdt_input::decode(&bytes)?.into_owned().into_bytes())
 }
