@@ -66,7 +66,8 @@ async function serve(t, answer) {
 async function get(daemon, path, token, headers = {}) {
   if (token) headers = { ...headers, authorization: `Bearer ${token}` }
   const response = await fetch(`http://127.0.0.1:${daemon.port}${path}`, { headers })
-  return { status: response.status, text: await response.text(), headers: response.headers }
+  const isProblem = response.headers.get('content-type') === 'application/problem+json'
+  return { status: response.status, text: isProblem ? (await response.json()).detail : await response.text(), headers: response.headers }
 }
 
 /** The status for a document that does not exist: 404 if the token may read it, 421 if it may not, and 401 if it is refused. */

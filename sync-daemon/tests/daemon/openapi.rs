@@ -51,14 +51,16 @@ async fn every_reference_has_a_target_and_every_component_is_used() {
 }
 
 #[tokio::test]
-async fn the_routes_of_the_first_release_list_text_for_every_error() {
+async fn errors_are_described_as_problem_details_under_v1_and_as_text_elsewhere() {
     let document = document(None).await;
-    for (method, path) in [("get", "/v1/status"), ("get", "/v1/doc/{name}"), ("delete", "/v1/doc/{name}")] {
-        let responses = document["paths"][path][method]["responses"].as_object().unwrap();
-        for (status, response) in responses.iter().filter(|(status, _)| status.starts_with(['4', '5'])) {
-            let pointer = response["$ref"].as_str().unwrap().trim_start_matches('#');
-            let content = &document.pointer(pointer).unwrap()["content"];
-            assert!(content.get("text/plain").is_some(), "{status} of {method} {path}");
+    for (path, item) in document["paths"].as_object().unwrap() {
+        let operations = item.as_object().unwrap().values();
+        let responses = operations.filter_map(|operation| operation["responses"].as_object()).flatten();
+        for (status, response) in responses.filter(|(status, _)| status.starts_with(['4', '5'])) {
+            let target = response["$ref"].as_str().and_then(|pointer| document.pointer(&pointer[1..]));
+            let content = &target.unwrap_or(response)["content"];
+            let types = ["application/problem+json", "text/plain"].map(|name| content.get(name).is_some());
+            assert_eq!(types, [path.starts_with("/v1/"), !path.starts_with("/v1/")], "{status} of {path}");
         }
     }
 }

@@ -1,17 +1,16 @@
 //! [`Problem`]: an error response, as problem details (RFC 9457) or as plain text.
 //!
-//! A handler returns every error as text, with its `Problem` attached. The router then calls [`Form::apply`],
-//! so all routes under `/v1/` report errors in the same way.
+//! A handler returns every error as text, with its `Problem` attached. The router then calls [`into_details`]
+//! for every path under `/v1/`. The other routes keep the text, for probes and for WebSocket clients.
 
 use axum::body::Body;
 use crdt::sync::OpenError;
+use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
-use hyper::{Method, StatusCode};
 use serde::Serialize;
 use sync_daemon_services::content::json::Conflict;
 use sync_daemon_store::error::PeerError;
 
-use super::request::accepted_types;
 use super::response::{self, Response};
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
@@ -156,45 +155,12 @@ pub(super) fn shorten(message: &str) -> String {
     message.chars().take(half).chain(['…']).chain(message.chars().skip(length - half)).collect()
 }
 
-/// The form in which a client gets errors.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Form {
-    Text,
-    Details,
-}
-
-impl Form {
-    /// Requests that the first release understood keep their text errors, unless they ask for JSON.
-    pub(super) fn of<B>(request: &hyper::Request<B>) -> Self {
-        let path = request.uri().path();
-        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-        let is_released = path == "/v1/status" && is_read
-            || path.starts_with("/v1/doc/") && (is_read || request.method() == Method::DELETE);
-        if path.starts_with("/v1/") && (!is_released || uses_newer_features(request)) {
-            Form::Details
-        } else {
-            Form::Text
-        }
+/// Replaces the text of an error response with problem details. Any other response stays as it is.
+pub(super) fn into_details(mut response: Response) -> Response {
+    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+        *response.body_mut() = Body::from(problem.to_json());
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
     }
-
-    pub(super) fn apply(self, mut response: Response) -> Response {
-        if self == Form::Details
-            && let Some(problem) = response.extensions_mut().remove::<Problem>()
-        {
-            *response.body_mut() = Body::from(problem.to_json());
-            response.headers_mut().remove(header::CONTENT_LENGTH);
-            response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-        }
-        response
-    }
-}
-
-fn uses_newer_features<B>(request: &hyper::Request<B>) -> bool {
-    let (headers, query) = (request.headers(), request.uri().query().unwrap_or_default());
-    let is_newer_type = |name: &str| name.ends_with("json") || name == response::BINARY;
-    accepted_types(headers).any(|(name, _)| is_newer_type(&name))
-        || ["if-match", "if-none-match", "idempotency-key"].iter().any(|name| headers.contains_key(*name))
-        || ["format", "disks", "durable", "consistency", "lease", "fence"]
-            .iter()
-            .any(|name| super::query::values(query, name).next().is_some())
+    response
 }

@@ -189,7 +189,7 @@ impl Request {
             return Err(self.unsupported_media_type(response::JSON).into());
         }
         let body = self.body(limit, permit).await?;
-        serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&body)).map_err(|error| {
+        crdt_input::decode(&body).and_then(|text| Ok(serde_json::from_str(&text)?)).map_err(|error| {
             Problem::new(StatusCode::BAD_REQUEST, "invalid_body", format!("invalid request: {error}")).into()
         })
     }
@@ -343,7 +343,7 @@ pub(super) fn access_token<B>(request: &hyper::Request<B>) -> Option<String> {
 }
 
 /// The media types in the `Accept` headers, in lower case, with their weights. Those of weight 0 are left out.
-pub(super) fn accepted_types(headers: &header::HeaderMap) -> impl Iterator<Item = (String, f32)> {
+fn accepted_types(headers: &header::HeaderMap) -> impl Iterator<Item = (String, f32)> {
     let lists = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
     lists.flat_map(|list| list.split(',')).filter_map(|entry| {
         let entry = entry.to_ascii_lowercase();

@@ -20,7 +20,7 @@ use tower::{Layer, ServiceExt};
 use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin, Cors, CorsLayer};
 
 use super::policy::{self, Page};
-use super::problem::Form;
+use super::problem::into_details;
 use super::response::{self, LimitHit, Response, text};
 use super::{
     Api, Auth, Method, Path, Request, Route, docs, dropped, gateways, health, no_route, question, routes,
@@ -78,8 +78,9 @@ pub(crate) async fn handle(
     address: SocketAddr,
     slot: Arc<ConnectionSlot>,
 ) -> Response {
-    let form = Form::of(&http);
-    finish(form.apply(route(api, http, address, slot).await))
+    let is_api = http.uri().path().starts_with("/v1/");
+    let response = route(api, http, address, slot).await;
+    finish(if is_api { into_details(response) } else { response })
 }
 
 /// Checks the origin of a request, and routes it.

@@ -56,18 +56,17 @@ async fn each_refusal_names_its_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn released_requests_keep_their_text_errors() {
+async fn errors_of_the_api_are_problem_details_whatever_the_request_accepts() {
     let (server, ada) = (Server::with_keys(PeerOptions::default()).await, bearer(&writer("ada")));
     for line in ["GET notes/a", "DELETE notes/a", "GET /v1/status"] {
-        assert_eq!(server.send(line, &["accept: */*"], "").await.text(), "an access token is required\n");
-        let reply = server.send(line, &["accept: Application/JSON"], "").await;
-        assert_eq!(
-            (reply.summary().as_str(), reply.header("www-authenticate")),
-            ("401 unauthorized", "Bearer")
-        );
+        for accept in ["accept: */*", "accept: text/plain", "accept: Application/JSON"] {
+            let reply = server.send(line, &[accept], "").await;
+            assert_eq!(reply.summary(), "401 unauthorized");
+            assert_eq!(reply.header("www-authenticate"), "Bearer");
+        }
     }
-    assert_eq!(server.send("GET notes/a", &[&ada], "").await.text(), "no such document\n");
-    assert_eq!(server.send("GET notes/a?format=json", &[&ada], "").await.summary(), "404 not_found");
+    assert_eq!(server.send("GET notes/a", &[&ada], "").await.field("detail"), "no such document");
+    assert_eq!(server.get("/metrics").await.text(), "an access token is required\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

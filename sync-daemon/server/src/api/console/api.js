@@ -34,7 +34,7 @@ import { sentence } from './format.js'
  * @property {string} name
  * @property {string} replica
  * @property {string} address
- * @property {'connected' | 'missing' | 'unknown'} state
+ * @property {'connected' | 'missing'} state
  * @property {string} release
  * @property {number} last_seen_ms
  *
@@ -172,13 +172,12 @@ async function send(path, { signal, ...options }, limit = Infinity) {
 }
 
 /**
- * The daemon explains its errors in problem details or plain text. Anything else is the error page of a proxy.
+ * The daemon explains its errors in problem details. Anything else is the error page of a proxy.
  * @param {Response} response
  */
 async function reasonOf(response) {
   const type = response.headers.get('Content-Type') ?? ''
-  if (type.startsWith('application/problem+json')) return String((await response.json()).detail ?? '')
-  return type.startsWith('text/plain') && (response.status < 500 || response.status === 503) ? response.text() : undefined
+  return type.startsWith('application/problem+json') ? String((await response.json()).detail ?? '') : undefined
 }
 
 /**
