@@ -61,6 +61,8 @@ const STORES = {
   embedded(t, hub, { folder }, relocate) {
     thaw(new URL('data/', folder), hub.dataDir)
     rewrite(join(hub.dataDir, 'mesh.json'), relocate)
+    // Its log ends with the removal of a document, which `verify` took for damage.
+    offline('verify', '--data-dir', hub.dataDir)
     return []
   },
 

@@ -62,6 +62,8 @@ enum Step {
         arrivals: Arrivals,
         fault: String,
     },
+    /// It has been removed since it was listed, as the documents of a deleted prefix are.
+    Removed(DocId),
     /// The database lacks a part of it, as this line says.
     Report(String),
 }
@@ -144,12 +146,14 @@ impl Source {
             {
                 let snapshot = match step {
                     Step::Read(snapshot) => snapshot,
+                    Step::Removed(_) => continue,
                     Step::Report(line) => {
                         records.extend(self.report(vec![line]));
                         continue;
                     }
                     Step::AskLane { doc, arrivals, fault } => match read_in_lane(&documents, &doc).await? {
                         Some(snapshot) => arrivals.add_to(snapshot),
+                        None if documents.prefixes().check_open(&doc).is_err() => continue,
                         None => {
                             records.extend(self.report_unreadable(&documents, &doc, &fault));
                             continue;
@@ -182,7 +186,9 @@ impl Source {
         let (store, after) = (store_of(documents).await?, self.after.clone());
         let recent = self.recent.iter().take(PAGE).cloned().collect();
         self.steps = offload(move || read_page(store.as_ref(), &after, recent)).await??;
-        if let Some(Step::Read(Snapshot { doc, .. }) | Step::AskLane { doc, .. }) = self.steps.back() {
+        if let Some(Step::Read(Snapshot { doc, .. }) | Step::AskLane { doc, .. } | Step::Removed(doc)) =
+            self.steps.back()
+        {
             doc.as_str().clone_into(&mut self.after);
             self.recent.drain(..self.recent.partition_point(|(recent, _)| recent.as_str() <= doc.as_str()));
         }
@@ -321,7 +327,8 @@ fn read_page(
         let arrivals = store.map(|store| store.arrivals(&doc)).unwrap_or_default();
         let stored = store.filter(|_| location == Location::Store).map(|store| store.load_uncached(&doc));
         steps.push_back(match stored {
-            Some(Ok(content)) => {
+            Some(Ok(None)) => Step::Removed(doc),
+            Some(Ok(Some(content))) => {
                 let snapshot = arrivals.add_to(Snapshot::of(doc, &content));
                 bytes += snapshot.size();
                 Step::Read(snapshot)

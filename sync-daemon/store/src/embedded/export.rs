@@ -63,11 +63,12 @@ impl Store {
         })
     }
 
-    /// Loads a document on this thread. If that fails, its lane is told, and repairs or quarantines it.
-    pub fn load_uncached(&self, doc: &DocId) -> Result<Box<AnyDoc>, Error> {
+    /// Loads a document on this thread. Returns `None` if it has been removed, as happens under a deleted prefix. If
+    /// loading fails, its lane is told, and repairs or quarantines it.
+    pub fn load_uncached(&self, doc: &DocId) -> Result<Option<Box<AnyDoc>>, Error> {
         let reader = Reader::new(Arc::clone(&self.db), Arc::clone(&self.state));
-        let read = reading(|| reader.read(doc, &VersionVector::new()));
-        read.map(|(content, _)| content).inspect_err(|error| self.state.mark_suspect(doc, error))
+        let read = reading(|| reader.read_if_present(doc));
+        read.inspect_err(|error| self.state.mark_suspect(doc, error))
     }
 
     /// The retention marks of a document, in wall-clock time. Without them its period only starts anew, so

@@ -44,7 +44,7 @@ impl Storage for Store {
         let doc = doc.clone();
         self.offload(move |store| {
             let (found, _) = store.select(&Selection::new(Interest::one(doc.clone()), "", ""), 1)?;
-            found.first().map(|_| store.load_uncached(&doc).map(|loaded| *loaded)).transpose()
+            Ok(if found.is_empty() { None } else { store.load_uncached(&doc)?.map(|loaded| *loaded) })
         })
     }
 

@@ -128,15 +128,17 @@ pub(super) struct Logged {
     is_reset: bool,
     /// Whether that holds even for a tombstone in an earlier half of the log.
     was_forgotten: bool,
+    /// Whether its last record has removed it. That is no damage, unlike a quarantine.
+    pub(super) is_removed: bool,
 }
 
 impl Logged {
     fn empty(kind: Kind) -> Self {
-        Logged { kind, deltas: Vec::new(), is_reset: kind == RESET, was_forgotten: false }
+        Logged { kind, deltas: Vec::new(), is_reset: kind == RESET, was_forgotten: false, is_removed: false }
     }
 
     fn forgotten() -> Self {
-        Logged { was_forgotten: true, ..Logged::empty(RESET) }
+        Logged { was_forgotten: true, is_removed: true, ..Logged::empty(RESET) }
     }
 
     /// Appends later deltas. Earlier ones no longer count if the document was deleted or reset; a deletion is final.
@@ -148,6 +150,7 @@ impl Logged {
             self.deltas.clear();
         }
         self.is_reset |= is_reset;
+        self.is_removed = false;
         self.deltas.extend_from_slice(deltas);
     }
 

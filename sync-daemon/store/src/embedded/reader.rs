@@ -27,6 +27,11 @@ pub(super) struct Request {
     pub(super) tell: oneshot::Sender<Read>,
 }
 
+/// The store does not have a document. That is a fault only if the caller knows that nobody has removed it.
+#[derive(Debug, thiserror::Error)]
+#[error("it is not in the index")]
+struct Absent;
+
 /// Reads documents.
 #[derive(Clone, Debug)]
 pub(super) struct Reader {
@@ -104,19 +109,28 @@ impl Reader {
         self.load(doc, expected).map(|parts| (Box::new(parts.doc), parts.weight))
     }
 
+    /// Returns `None` for a document that has been removed since the caller learned of it.
+    pub(super) fn read_if_present(&self, doc: &DocId) -> Result<Option<Box<AnyDoc>>, Error> {
+        match self.read(doc, &VersionVector::new()) {
+            Err(error) if error.is::<Absent>() => Ok(None),
+            read => read.map(|(content, _)| Some(content)),
+        }
+    }
+
     fn load(&self, doc: &DocId, expected: &VersionVector) -> Result<Loaded, Error> {
         // Read the log first: what is moved into the tables meanwhile is then seen twice, rather than missed.
         let logged = self.state.memtable().get(doc);
         // Read both in one transaction, because the deltas of a deleted document are soon removed.
         let tx = self.db.begin_read()?;
         let row = match (tables::row_in(&tx, doc.as_str())?, &logged) {
+            (_, Some(logged)) if logged.is_removed => return Err(Absent.into()),
             (_, Some(logged)) if logged.kind == RESET => return Err("it is in quarantine".into()),
             // The tables have nothing of it yet, or it was deleted or quarantined meanwhile.
             (row, Some(logged)) if !row.as_ref().is_some_and(|row| logged.continues(row.kind)) => {
                 Row::new(u64::MAX, logged.kind)
             }
             (Some(row), _) => row,
-            (None, _) => return Err("it is not in the index".into()),
+            (None, _) => return Err(Absent.into()),
         };
         let mut parts = tables::load_in(&tx, &row)?;
         for delta in logged.into_iter().flat_map(|logged| logged.deltas) {

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
 
+use crdt::Replicated;
 use crdt::internal::sorted::SortedSet;
 use crdt::sync::{DocId, Document, Kind};
-use crdt::{Replicated, VersionVector};
 use redb::backends::FileBackend;
 use redb::{
     BackendError, Database, DatabaseError, Key, ReadTransaction, ReadableDatabase, StorageBackend,
@@ -312,8 +312,9 @@ impl Check<'_> {
         let reader = Reader::new(Arc::new(SharedDatabase::new(Arc::clone(db))), state);
         let mut read = Vec::new();
         for doc in logged {
-            let content = reading(|| reader.read(&doc, &VersionVector::new()));
-            let content = content.map(|(doc, _)| (doc.kind(), doc.version().clone()));
+            // The log may end with the document's removal, as after the deletion of its prefix.
+            let Some(content) = reading(|| reader.read_if_present(&doc)).transpose() else { continue };
+            let content = content.map(|doc| (doc.kind(), doc.version().clone()));
             self.document(doc.as_str(), content.as_ref().map(|(kind, _)| *kind));
             read.extend(content.ok().map(|(kind, version)| (doc, kind, version)));
         }
