@@ -29,7 +29,7 @@
 //! 1. [`PeerConfig`] links the daemon to others.
 //! 2. [`Keys`] and [`Grant`] decide who may read and write.
 //! 3. [`Peer::events`] tells you of changes.
-//! 4. [`Peer::wait_for`] waits until an edit is safe on other daemons.
+//! 4. [`Documents::wait_for`] waits until an edit is safe on other daemons.
 //! 5. [`guide`] lists the features, and the call for each other task.
 
 mod config;
@@ -51,9 +51,9 @@ pub use sync_daemon_engine::access::AccessToken;
 pub use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
 pub use sync_daemon_engine::authors::{Author, AuthorList, AuthorRole};
 pub use sync_daemon_engine::dial::Credentials;
-pub use sync_daemon_engine::documents::Written;
 pub use sync_daemon_engine::documents::listing::{DocInfo, DocPage, DocQuery};
 pub use sync_daemon_engine::documents::typed::Observer;
+pub use sync_daemon_engine::documents::{Documents, Written};
 pub use sync_daemon_engine::dropped::DroppedCopy;
 pub use sync_daemon_engine::event::Event;
 pub use sync_daemon_engine::members::RetireError;

@@ -3,7 +3,6 @@
 
 mod devices;
 mod documents;
-mod dropped;
 mod freeing;
 mod prefixes;
 mod services;
@@ -16,7 +15,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crdt::ReplicaId;
-use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::engine::Engine;
 use sync_daemon_engine::status::DEFAULT_LISTED;
 use sync_daemon_server::Server;
@@ -31,8 +29,8 @@ use sync_daemon_services::versions::Versions;
 use tokio::sync::broadcast;
 
 use crate::{
-    AccessToken, Event, MemberStatus, PeerConfig, PeerError, PeerStatus, Progress, Quota, ReconfigureError,
-    RetireError, Status, Trimmed,
+    AccessToken, Documents, Event, MemberStatus, PeerConfig, PeerError, PeerStatus, Progress, Quota,
+    ReconfigureError, RetireError, Status, Trimmed,
 };
 
 /// A running peer, with its documents, its store and its links to other peers.
@@ -40,8 +38,7 @@ use crate::{
 /// Cloning a `Peer` is cheap and gives another handle to the same peer. The peer stops when the last handle
 /// is dropped. Call [`shutdown`](Self::shutdown) to also wait until all edits are on disk.
 ///
-/// The closures that you pass to [`transact`](Self::transact) and [`read`](Self::read) run on the peer's own
-/// tasks, so they should not block.
+/// A peer dereferences to its [`Documents`], whose methods edit, read and wait, as in `peer.transact(..)`.
 ///
 /// The [crate documentation](crate) has an example with a daemon and an app.
 #[derive(Clone, Debug)]

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::metrics::Metrics;
 
-/// The events of one replica id that came from one subject. See `Peer::authors`.
+/// The events of one replica id that came from one subject. See `Documents::authors`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Author {

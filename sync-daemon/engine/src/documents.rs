@@ -140,7 +140,34 @@ impl Documents {
     }
 
     /// Prepares to rebase local edits that can no longer be merged, because the other peers have
-    /// garbage-collected the history that the edits depend on ([`Event::Refused`]).
+    /// garbage-collected the history that the edits depend on ([`Event::Refused`](crate::event::Event::Refused)).
+    ///
+    /// Returns the local edits, for review, together with the other peer's snapshot of the document. Returns
+    /// `None` if no peer has sent such a snapshot since this peer started, or if the snapshot did not fit in
+    /// memory. This call changes nothing.
+    ///
+    /// To continue, call [`Rebase::apply`], and [apply](Self::apply) the resulting document to a new peer
+    /// with an empty data directory. The new peer gets its other documents from the network. Once the
+    /// document is [durable](Self::wait_durable) there, you can delete the old directory. The old peer cannot
+    /// take the rebased document, because it would reuse the ids of its earlier edits.
+    ///
+    /// ```no_run
+    /// # use sync_daemon::{Peer, PeerConfig, PeerError};
+    /// # use crdt::sync::{DocId, Kind};
+    /// # use crdt::{Replicated, VersionVector};
+    /// # async fn go_on(old: Peer, note: DocId, config: PeerConfig) -> Result<(), Box<dyn std::error::Error>> {
+    /// let Some(rebase) = old.rebase(&note).await? else { return Ok(()) };
+    /// let (doc, left) = rebase.apply(1_700_000_000_000, |edit| {
+    ///     println!("{edit}");
+    ///     true
+    /// });
+    /// assert!(left.is_empty(), "show these to the user: the places they belong to are gone");
+    /// let new = Peer::start(config).await?;
+    /// new.apply(&note, Kind::DOC, doc.delta_since(&VersionVector::new())).await?;
+    /// new.wait_durable(&note, doc.version()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::OtherKind`] if it is not a [`Doc`]; [`PeerError::Apply`] if the other peer sent
@@ -158,13 +185,28 @@ impl Documents {
         found.await?
     }
 
-    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
+    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`](crate::event::Event::Deleted)).
     ///
-    /// Concurrent edits are deleted too, and the name stays taken until it is [reused](Self::reuse_name). Returns the
-    /// version to pass to [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
+    /// Concurrent edits are deleted too, and the name stays taken until it is [reused](Self::reuse_name).
+    /// Returns the version to pass to
+    /// [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
+    ///
+    /// ```
+    /// use sync_daemon::{Peer, PeerConfig, PeerError};
+    /// # use crdt::sync::OpenError;
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let note = "notes/a".parse()?;
+    /// peer.transact(&note, |tx| tx.put("x", 1)).await?.into_value();
+    /// assert!(peer.delete(&note).await?.is_some());
+    /// let late = peer.transact(&note, |tx| tx.put("x", 2)).await;
+    /// assert!(matches!(late, Err(PeerError::Open(OpenError::Deleted))));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]; [`PeerError::Mirrored`].
+    /// [`PeerError::Stopped`].
     pub async fn delete(&self, doc: &DocId) -> Result<Option<VersionVector>, PeerError> {
         let doc = &self.find(doc).await?;
         self.check_writable(doc)?;
@@ -207,7 +249,7 @@ impl Documents {
     /// Subscribes an app to more documents. A daemon's interest is fixed while it runs.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`] on a daemon that does not already carry all of these
+    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`](crdt::sync::OpenError::NotCarried) on a daemon that does not already carry all of these
     /// documents; [`PeerError::TooManyInterests`] if the limit on names and prefixes was reached, in which
     /// case only some were added.
     pub async fn subscribe(&self, interest: Interest) -> Result<(), PeerError> {
@@ -265,6 +307,21 @@ impl Documents {
     }
 
     /// Lists who wrote a document, sorted by replica, or returns `None` if this peer does not have it.
+    ///
+    /// Only daemons know the subjects. On an app, each replica is listed without one.
+    ///
+    /// ```
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let note = "notes/a".parse()?;
+    /// peer.transact(&note, |tx| tx.put("title", "Shopping")).await?.into_value();
+    /// let authors = peer.authors(&note).await?.unwrap();
+    /// assert_eq!((authors[0].replica, authors[0].events, &authors[0].subject), (peer.id(), 1, &None));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
     ///
     /// # Errors
     /// See [`PeerError`].

@@ -26,7 +26,7 @@ pub enum Event {
         from: Option<LinkId>,
     },
     /// A document was deleted, locally or by another peer.
-    /// `Peer::take_deleted` returns its last local state.
+    /// `Documents::take_deleted` returns its last local state.
     Deleted {
         /// The document.
         doc: DocId,
@@ -62,7 +62,7 @@ pub enum Event {
         doc: DocId,
     },
     /// A delta from a peer was rejected, and the document is unchanged. Other documents are not affected. If
-    /// the cause is that this peer was offline for too long, `Peer::rebase` recovers
+    /// the cause is that this peer was offline for too long, `Documents::rebase` recovers
     /// its edits. Reported once for each link and document, unless the document has synced in between: a daemon
     /// keeps asking another daemon for it.
     ///

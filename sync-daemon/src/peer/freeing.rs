@@ -10,7 +10,7 @@ impl Peer {
     /// attachments, and gives the space back to the file system.
     ///
     /// A document is freed only if a linked daemon carries it, and has all of it in its store. It comes back when this
-    /// daemon carries it again. Nothing is freed without a data directory, or on an app, which uses [`forget`](Self::forget).
+    /// daemon carries it again. Nothing is freed without a data directory, or on an app, which uses [`forget`](crate::Documents::forget).
     ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Store`] if the store has failed, or has no room to be compacted. Documents may

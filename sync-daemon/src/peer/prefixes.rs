@@ -10,7 +10,7 @@ impl Peer {
     /// and versions. One small record stands for them, and writes under the prefix fail until it is [reused](Self::reuse_prefix).
     ///
     /// Returns the number of documents that this daemon had there, once the record is on its disk. They leave the store in the
-    /// background. A peer with edits that no other daemon has confirmed keeps those as [dropped copies](Self::dropped_copies).
+    /// background. A peer with edits that no other daemon has confirmed keeps those as [dropped copies](crate::Documents::dropped_copies).
     ///
     /// ```
     /// # use sync_daemon::{Peer, PeerConfig, PeerError};

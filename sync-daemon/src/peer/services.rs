@@ -247,7 +247,7 @@ impl Peer {
         matches!(self.0.leases.authority(), Authority::Local)
     }
 
-    /// Like [`transact`](Self::transact), but only if a condition holds. `edit` sees all edits that the store has
+    /// Like [`transact`](crate::Documents::transact), but only if a condition holds. `edit` sees all edits that the store has
     /// committed before its own, and runs again if another member of the fleet commits first. Nobody sees the edit
     /// until it is durable, which it is when this returns.
     ///
@@ -273,7 +273,7 @@ impl Peer {
     /// [`PeerError::OtherVersion`] or [`PeerError::Fenced`] if the condition does not hold, [`PeerError::Conflict`] if
     /// other members kept committing first, and [`PeerError::NotDecider`] unless this peer [decides](Self::decides).
     /// After [`PeerError::Unavailable`] or [`PeerError::Store`], the edit may or may not be made. Otherwise as for
-    /// [`try_transact`](Self::try_transact).
+    /// [`try_transact`](crate::Documents::try_transact).
     pub async fn transact_if<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -285,7 +285,7 @@ impl Peer {
         conditional::transact_if(self.0.engine.documents(), doc, condition, edit).await
     }
 
-    /// Like [`read`](Self::read), but `read` sees only durable edits, and all that were durable when this was called,
+    /// Like [`read`](crate::Documents::read), but `read` sees only durable edits, and all that were durable when this was called,
     /// whichever member of a fleet made them. Returns `None` if the document has no edits or was deleted.
     /// [`transact_if`](Self::transact_if) has an example.
     ///

@@ -65,7 +65,7 @@ impl VersionToken {
     ///
     /// For a document with many writers, the HTTP API and webhooks send a summary, which starts with `sum.`. A token
     /// that was parsed from one has an empty version, so wait for it with
-    /// `Peer::wait_for_token`.
+    /// `Documents::wait_for_token`.
     pub fn version(&self) -> &VersionVector {
         &self.version
     }

@@ -45,8 +45,9 @@ impl Documents {
 
     /// Lists the dropped copies of the documents whose names start with `prefix`, in the order of the names.
     ///
-    /// If someone else deletes a document in which an app has unsent work, the app's copy stays in its data directory
-    /// until it is discarded. It is never synced.
+    /// If another peer deletes a document without having seen all the edits that this daemon has, the daemon keeps
+    /// its copy. That stays until it is discarded, or until its [retention period](crate::PeerOptions::retention) ends.
+    /// An app keeps its unsent work in the same way, but only discarding removes that.
     ///
     /// # Errors
     /// [`PeerError::NoStore`]; [`PeerError::Stopped`]; the errors of the store.

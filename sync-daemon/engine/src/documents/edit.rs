@@ -30,9 +30,28 @@ impl Documents {
     /// When this returns, the edit is visible locally, and is being saved and replicated in the background.
     /// Use [`wait_durable`](Self::wait_durable) to wait until it is on disk.
     ///
+    /// ```
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let note = "notes/a".parse()?;
+    /// let written = peer
+    ///     .transact(&note, |tx| {
+    ///         tx.put("title", "Shopping");
+    ///         tx.text("body").insert(0, "milk");
+    ///         tx.text("body").len()
+    ///     })
+    ///     .await?;
+    /// assert_eq!(written.value, 4);
+    /// assert_eq!(peer.version(&note).await?, written.version);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
+    ///
     /// # Errors
     /// [`PeerError::Edit`] if an indivisible part of the edit, such as one value, is larger than
-    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
+    /// [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
     /// a panic in `edit` keeps what was written before it.
     pub async fn transact<R: Send + 'static>(
         &self,
@@ -44,6 +63,29 @@ impl Documents {
 
     /// Like [`transact`](Self::transact), but `edit` can fail. If it returns an error or panics, none of its
     /// edits are kept, stored or sent, and no subscriber is called. [`Doc::try_transact`] describes the cost.
+    ///
+    /// The outer result reports the errors of the peer, and the inner one holds the result of `edit`.
+    ///
+    /// ```
+    /// use crdt::doc::Tx;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// fn book(tx: &mut Tx<'_>) -> Result<(), &'static str> {
+    ///     tx.counter("booked").add(2);
+    ///     if tx.counter("booked").get() > 3 { Err("the room is full") } else { Ok(()) }
+    /// }
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let room = "rooms/a".parse()?;
+    /// let first = peer.try_transact(&room, book).await??;
+    /// let second = peer.try_transact(&room, book).await?;
+    /// assert_eq!(second.err(), Some("the room is full"));
+    /// assert_eq!(peer.version(&room).await?, first.version);
+    /// assert_eq!(peer.read(&room, |doc| doc.get("/booked")).await?, Some(Some(2.into())));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
     ///
     /// # Errors
     /// [`PeerError::Panicked`] if `edit` panics, and otherwise as for [`transact`](Self::transact). The
@@ -60,8 +102,11 @@ impl Documents {
     /// Like [`transact`](Self::transact), for edits that need the whole document, such as
     /// [undo](crdt::doc::UndoManager).
     ///
+    /// `edit` receives the document and the current time in milliseconds, to pass to [`Doc::transact`]. The
+    /// document's subscribers are called after `edit` has returned, and only if the edit is accepted.
+    ///
     /// # Errors
-    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`] bytes, or if
+    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes, or if
     /// `edit` replaces the document with another one, such as a backup. See [`PeerError`] for the other
     /// errors. The document is unchanged, except that a panic in `edit` keeps what was written before it.
     pub async fn edit<R: Send + 'static>(
@@ -136,7 +181,7 @@ impl Documents {
     ///
     /// # Errors
     /// [`PeerError::Edit`] if the new part of the delta cannot be split into steps of at most
-    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
+    /// [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes. See [`PeerError`] for the other errors. The document is unchanged.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
         let doc = &self.find(doc).await?;
         self.check_writable(doc)?;

@@ -28,6 +28,8 @@ impl Documents {
     /// Drops an app's copy of a document and of its attachments, from memory and from the data directory. Other peers keep
     /// theirs, and subscribing brings it back. The tombstone of a deleted document stays.
     ///
+    /// If this run has edited the document, later edits to it have another author than [`id`](Self::id).
+    ///
     /// # Errors
     /// [`PeerError::Forget`] on a daemon, while the document is subscribed or one of its attachments is being downloaded,
     /// and while no daemon has confirmed all local edits and attachments.

@@ -16,7 +16,7 @@ use crate::documents::Documents;
 use crate::lane::driver::Driver;
 use crate::status;
 
-/// Which documents `Peer::list_docs` lists. The default asks for the first hundred.
+/// Which documents `Documents::list_docs` lists. The default asks for the first hundred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DocQuery {
@@ -120,6 +120,31 @@ impl DocInfo {
 
 impl Documents {
     /// Lists one page of this peer's documents, including deleted ones, in the order of their names.
+    ///
+    /// With a data directory, the list is read from the store's index: a page costs the same however many
+    /// documents there are, and shows an edit once it is [durable](Self::wait_durable). Without one, each
+    /// page goes through all names.
+    ///
+    /// ```
+    /// use sync_daemon::{DocQuery, Peer, PeerConfig};
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// for name in ["notes/b", "notes/a", "todo"] {
+    ///     peer.transact(&name.parse()?, |tx| tx.put("x", 1)).await?.into_value();
+    /// }
+    /// let (mut query, mut names) = (DocQuery::starting_with("notes/"), Vec::new());
+    /// loop {
+    ///     let page = peer.list_docs(&query).await?;
+    ///     names.extend(page.docs.into_iter().map(|doc| doc.name));
+    ///     let Some(next) = page.next else { break };
+    ///     query.after = next;
+    /// }
+    /// assert_eq!(names, ["notes/a", "notes/b"]);
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Store`] if the index cannot be read.

@@ -24,6 +24,22 @@ impl Documents {
     /// Edits a typed document, and creates it if this peer does not have it. The closure's first parameter
     /// gives the type: any built-in CRDT, or a struct that derives `Crdt`.
     ///
+    /// When this returns, the edit is visible locally, and is being saved and replicated in the background. An
+    /// edit that spends rights of a bounded counter is saved first, so it waits for the local disk or the database.
+    ///
+    /// ```
+    /// use crdt::counter::PnCounter;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
+    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?.into_value();
+    /// assert_eq!(peer.view(&likes, PnCounter::get).await?, Some(1));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     /// [`PeerError::Type`] if the document has another type, and [`PeerError::Store`] if the edit spends rights
     /// and the store has failed. In a fleet, such an edit fails with [`PeerError::Conflict`] if another member has
@@ -44,8 +60,28 @@ impl Documents {
 
     /// Like [`update`](Self::update), but `edit` can fail. If it returns an error, nothing is kept, stored or sent.
     ///
+    /// The outer result reports the errors of the peer, and the inner one holds the result of `edit`.
+    ///
+    /// ```
+    /// use crdt::counter::BoundedCounter;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, stock) = (Peer::start(PeerConfig::new("shop")).await?, "stock/tea".parse()?);
+    /// peer.update(&stock, |boxes: &mut BoundedCounter, cx| boxes.add(3, cx)).await?.into_value();
+    /// let order = peer.try_update(&stock, |boxes: &mut BoundedCounter, cx| {
+    ///     boxes.take(2, cx)?;
+    ///     boxes.take(2, cx)
+    /// });
+    /// assert!(order.await?.is_err());
+    /// assert_eq!(peer.view(&stock, |boxes: &BoundedCounter| boxes.get()).await?, Some(3));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
-    /// As for [`update`](Self::update). The inner result is that of `edit`.
+    /// As for [`update`](Self::update).
     pub async fn try_update<T, R, E>(
         &self,
         doc: &DocId,
@@ -80,6 +116,19 @@ impl Documents {
     /// Like [`update`](Self::update), for an operation-based document. Its type is
     /// [`PoLog<O>`](crdt::oplog::PoLog).
     ///
+    /// ```
+    /// use crdt::oplog::{Add, PoLog};
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
+    /// peer.update_ops(&likes, |ops| ops.apply(Add(1))).await?.into_value();
+    /// assert_eq!(peer.view(&likes, PoLog::<Add>::value).await?, Some(1));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     /// [`PeerError::Type`] if the document has another type. See [`PeerError`] for the others. The document is
     /// unchanged, also after a panic in `edit`.
@@ -98,8 +147,24 @@ impl Documents {
 
     /// Like [`try_update`](Self::try_update), for an operation-based document.
     ///
+    /// ```
+    /// use crdt::oplog::Add;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, account) = (Peer::start(PeerConfig::new("app")).await?, "accounts/a".parse()?);
+    /// let withdrawal = peer.try_update_ops(&account, |balance| {
+    ///     balance.apply(Add(-5));
+    ///     if balance.value() < 0 { Err("overdrawn") } else { Ok(()) }
+    /// });
+    /// assert_eq!(withdrawal.await?.err(), Some("overdrawn"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
-    /// As for [`update_ops`](Self::update_ops). The inner result is that of `edit`.
+    /// As for [`update_ops`](Self::update_ops).
     pub async fn try_update_ops<O, R, E>(
         &self,
         doc: &DocId,
@@ -140,7 +205,7 @@ impl Documents {
     }
 
     /// Calls `read` with the value of a typed document, and returns its result. Returns `None` if this peer does
-    /// not have the document, or if it was deleted.
+    /// not have the document, or if it was deleted. [`update`](Self::update) has an example.
     ///
     /// # Errors
     /// [`PeerError::Type`] if the document has another type, [`PeerError::Open`] if it is not a typed document,
@@ -153,8 +218,21 @@ impl Documents {
         self.read_typed(doc, |doc| doc.view(read)).await
     }
 
-    /// Lists the entries of a typed document that the type `T` cannot decode, or only in part; see
-    /// [`TypedDoc::skipped`]. The list is empty if this peer does not have the document.
+    /// Lists the entries of a typed document that the type `T` cannot decode, or only in part. Usually a later
+    /// version of the app has written them. The list is empty if this peer does not have the document.
+    ///
+    /// ```
+    /// use crdt::counter::PnCounter;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// let (peer, likes) = (Peer::start(PeerConfig::new("app")).await?, "likes/a".parse()?);
+    /// peer.update(&likes, |n: &mut PnCounter, cx| n.add(1, cx)).await?.into_value();
+    /// assert!(peer.skipped::<PnCounter>(&likes).await?.is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// # Errors
     /// As for [`view`](Self::view).
@@ -245,7 +323,7 @@ impl<R: Send + 'static> Observer<R> {
     /// arrive while the caller is busy are reported together. This method is cancel safe.
     ///
     /// # Errors
-    /// Those of `Peer::view`, and [`OpenError::Deleted`] once the document is deleted.
+    /// Those of `Documents::view`, and [`OpenError::Deleted`] once the document is deleted.
     pub async fn next(&mut self) -> Result<R, PeerError> {
         loop {
             // The document is read after this point, so earlier events need no attention.

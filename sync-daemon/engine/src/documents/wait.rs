@@ -61,6 +61,7 @@ impl Documents {
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
+    #[doc(alias = "wait_for_version")]
     pub async fn wait_covers(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
         let version = version.clone();
         self.when_version(doc, move |here| here.covers(&version)).await
@@ -281,6 +282,22 @@ impl Documents {
     /// beyond the linked ones are queried too if `concern` asks for more disks than this peer is linked to,
     /// or if the linked daemons are slow to acknowledge.
     ///
+    /// ```
+    /// use std::time::Duration;
+    /// use sync_daemon::{Outcome, Peer, PeerConfig, WriteConcern};
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let note = "notes/a".parse()?;
+    /// let written = peer.transact(&note, |tx| tx.put("x", 1)).await?;
+    /// let here = peer.wait_for(&note, &written.version, WriteConcern::Memory, Duration::ZERO).await?;
+    /// assert_eq!(here, Outcome::Acked { by: vec![] });
+    /// let safe = peer.wait_for(&note, &written.version, WriteConcern::Local, Duration::ZERO).await?;
+    /// assert_eq!(safe, Outcome::Pending { by: vec![] });
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
+    ///
     /// # Errors
     /// [`PeerError::Stopped`]. If the concern is not met and waiting cannot help: the errors of
     /// [`wait_synced`](Self::wait_synced); [`PeerError::ReadOnly`] or [`PeerError::Refused`] if only this peer
@@ -372,6 +389,25 @@ impl Documents {
 
     /// Waits at most `timeout` until a particular peer, anywhere in the network, has received `version` of a
     /// document. Returns `false` if that peer has not confirmed it in time. Use this for delivery receipts.
+    ///
+    /// `by` is the other peer's current [`id`](Self::id), which also appears in its presence and as the
+    /// author of its edits.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let address = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+    /// let bob = Peer::start(PeerConfig { listen: Some(address), ..PeerConfig::new("bob") }).await?;
+    /// let dial = vec![format!("ws://{}", bob.local_addr().unwrap())];
+    /// let alice = Peer::start(PeerConfig { peers: dial, ..PeerConfig::new("alice") }).await?;
+    /// let note = "notes/a".parse()?;
+    /// let written = alice.transact(&note, |tx| tx.put("x", 1)).await?;
+    /// assert!(alice.wait_seen(&note, &written.version, bob.id(), Duration::from_secs(60)).await?);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
