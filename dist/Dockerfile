@@ -3,7 +3,7 @@
 # Build it from the root of the repository:
 #   docker build -f dist/Dockerfile -t sync-daemon .
 
-FROM rust:1-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo build --release --locked -p sync-daemon --bin sync-daemon

@@ -8,8 +8,8 @@ import { json } from 'node:stream/consumers'
 
 import { marked } from 'marked'
 
-import { blocks, code, fenced } from './markdown.js'
-import { withCalls, withMetricNames } from './search-terms.js'
+import { blocks, code, fenced } from './markdown.ts'
+import { withCalls, withMetricNames } from './search-terms.ts'
 
 interface Item {
   Chapter?: { name: string; content: string; path: string; sub_items: Item[] }

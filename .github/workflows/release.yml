@@ -34,10 +34,10 @@ jobs:
       - run: |
           git config --global core.autocrlf false
           git config --global core.symlinks true
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
           package-manager-cache: false
@@ -59,7 +59,7 @@ jobs:
           distribution: temurin
           java-version: 17
       # The scripts in native/kotlin install the Kotlin compiler with micromamba, and fetch JNA with Maven.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         if: ${{ runner.os != 'Windows' }}
         with:
           init-shell: none
@@ -78,7 +78,7 @@ jobs:
           fi
       - run: rustup default 1.100
       - run: python dist/release.py --portable --out release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.platform }}
           path: release
@@ -89,12 +89,12 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup default 1.100
       - run: bash native/swift/build-xcframework release "$(jq -r .version js/package.json)"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: apple
           path: release
@@ -105,7 +105,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: actions/setup-java@v5
@@ -113,13 +113,13 @@ jobs:
           distribution: temurin
           java-version: 17
       # The scripts in native/kotlin install the Kotlin compiler with micromamba, and fetch JNA with Maven.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: rustup default 1.100
       - run: rustup target add aarch64-linux-android x86_64-linux-android
       - run: bash native/kotlin/build-android release "$(jq -r .version js/package.json)"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: android
           path: release
@@ -132,10 +132,10 @@ jobs:
     # This image has no Rust, and the script installs its tools as root on Debian.
     container: node:26-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: linux-x64
           path: release

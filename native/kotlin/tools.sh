@@ -9,12 +9,13 @@ cache=$(cd "$cache" && pwd)
 
 KOTLIN_VERSION=2.3.20
 KTLINT_VERSION=1.8.0
-COROUTINES_VERSION=1.8.0
-SERIALIZATION_VERSION=1.9.0
-# Earlier versions crash on Android devices whose pages have 16 KB.
-JNA_VERSION=5.17.0
+# These three go into the POM. JNA before 5.17.0 crashes on Android devices whose pages have 16 KB.
+COROUTINES_VERSION=1.11.0
+SERIALIZATION_VERSION=1.13.0
+JNA_VERSION=5.19.1
 # JetBrains ships the jars of kotlinx.serialization in this wheel, so a machine needs no Maven repository for them.
 SERIALIZATION_WHEEL=kotlin-jupyter-kernel==0.19.0.944
+SERIALIZATION_IN_WHEEL=1.9.0
 
 die() {
     echo "error: $*" >&2
@@ -48,8 +49,8 @@ need_compiler() {
 
 # Sets $serialization to the class path of kotlinx.serialization.
 need_serialization() {
-    local core=kotlinx-serialization-core-jvm-$SERIALIZATION_VERSION.jar
-    local json=kotlinx-serialization-json-jvm-$SERIALIZATION_VERSION.jar
+    local core=kotlinx-serialization-core-jvm-$SERIALIZATION_IN_WHEEL.jar
+    local json=kotlinx-serialization-json-jvm-$SERIALIZATION_IN_WHEEL.jar
     serialization=$cache/$core:$cache/$json
     [ ! -f "$cache/$json" ] || return 0
     python3 -m pip download -q --no-deps --only-binary :all: --dest "$cache/wheel" $SERIALIZATION_WHEEL

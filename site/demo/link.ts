@@ -2,12 +2,13 @@ import type { Doc } from '@sync-daemon/crdt'
 
 /** Stands in for the network between two replicas. Only bytes pass, and nothing passes while it is cut. */
 export class Link {
+  readonly left: Doc
+  readonly right: Doc
   #isUp = true
 
-  constructor(
-    readonly left: Doc,
-    readonly right: Doc,
-  ) {
+  constructor(left: Doc, right: Doc) {
+    this.left = left
+    this.right = right
     for (const doc of [left, right]) {
       doc.onChange(({ source }) => {
         if (source === 'remote') return

@@ -5,7 +5,7 @@ import { EditorView, keymap } from '@codemirror/view'
 import { Doc, init } from '@sync-daemon/crdt'
 import { collaboration } from '@sync-daemon/crdt/codemirror'
 
-import { Link } from './link.js'
+import { Link } from './link.ts'
 
 const TEXT = 'Picnic on Saturday\n\n- bread\n- cheese\n- apples'
 

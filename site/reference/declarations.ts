@@ -1,6 +1,6 @@
 // The layout that the references of Python, Kotlin and Swift share.
 
-import { blocks, code, fenced } from '../markdown.js'
+import { blocks, code, fenced } from '../markdown.ts'
 
 /** A public declaration of one of the layers in native/. */
 export interface Declaration {

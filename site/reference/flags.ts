@@ -1,7 +1,7 @@
 // The page of commands and flags, from the output of --help.
 
-import { blocks, code, fenced, prose, table } from '../markdown.js'
-import { run } from './daemon.js'
+import { blocks, code, fenced, prose, table } from '../markdown.ts'
+import { run } from './daemon.ts'
 
 /** The lines of a list in the help, each as its term and its description. */
 function entries(body: string): [string, string][] {

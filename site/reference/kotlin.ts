@@ -1,9 +1,9 @@
 // The page of the Kotlin API, from the public declarations and their KDoc.
 
-import { blocks, code } from '../markdown.js'
-import { sections, type Declaration } from './declarations.js'
-import { readFolder, statements, type Grammar, type Statement } from './statements.js'
-import { before, oneLine, tokenize, type Token } from './tokens.js'
+import { blocks, code } from '../markdown.ts'
+import { sections, type Declaration } from './declarations.ts'
+import { readFolder, statements, type Grammar, type Statement } from './statements.ts'
+import { before, oneLine, tokenize, type Token } from './tokens.ts'
 
 const HIDING = ['private', 'internal', 'protected']
 const TYPES = ['class', 'interface', 'object']

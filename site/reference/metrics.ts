@@ -1,6 +1,6 @@
 // The page of metrics, from the output of /metrics.
 
-import { blocks, code, prose, table } from '../markdown.js'
+import { blocks, code, prose, table } from '../markdown.ts'
 
 /** The values of these labels depend on the deployment. */
 const OPEN_LABELS = new Set(['endpoint', 'peer', 'reason', 'version'])

@@ -2,8 +2,8 @@
 
 import { execFileSync } from 'node:child_process'
 
-import { blocks } from '../markdown.js'
-import { sections, type Declaration } from './declarations.js'
+import { blocks } from '../markdown.ts'
+import { sections, type Declaration } from './declarations.ts'
 
 export function readPython(folder: string): Declaration[] {
   const json = execFileSync('python3', ['reference/read_python.py', folder], { encoding: 'utf8' })

@@ -1,7 +1,7 @@
 // The page of HTTP routes, from the OpenAPI document.
 
-import { blocks, code, prose, table } from '../markdown.js'
-import { METHODS, type Document, type Operation, type Part, type Schema } from './openapi.js'
+import { blocks, code, prose, table } from '../markdown.ts'
+import { METHODS, type Document, type Operation, type Part, type Schema } from './openapi.ts'
 
 const anchor = (heading: string) =>
   `#${heading

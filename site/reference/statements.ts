@@ -4,8 +4,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-import type { Declaration } from './declarations.js'
-import { isDoc, oneLine, type Token } from './tokens.js'
+import type { Declaration } from './declarations.ts'
+import { isDoc, oneLine, type Token } from './tokens.ts'
 
 export interface Grammar {
   keywords: string[]

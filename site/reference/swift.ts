@@ -1,9 +1,9 @@
 // The page of the Swift API, from the public declarations and their doc comments.
 
-import { blocks } from '../markdown.js'
-import { sections, type Declaration } from './declarations.js'
-import { readFolder, statements, type Grammar, type Statement } from './statements.js'
-import { before, oneLine, tokenize, type Token } from './tokens.js'
+import { blocks } from '../markdown.ts'
+import { sections, type Declaration } from './declarations.ts'
+import { readFolder, statements, type Grammar, type Statement } from './statements.ts'
+import { before, oneLine, tokenize, type Token } from './tokens.ts'
 
 const SHOWING = ['public', 'open']
 const HIDING = ['private', 'fileprivate', 'internal', 'package']

@@ -20,12 +20,14 @@ const SIMPLE = /\/\/\/.*(?:\n[ \t]*\/\/\/.*)*|'(?:\\.|[^'\\])+'|`[^`\n]+`|[@#]?[
 export const isDoc = ({ text }: Token): boolean => /^\/(?:\*\*|\/\/)/.test(text)
 
 class Scanner {
+  readonly source: string
+  readonly interpolation: Interpolation
   #at = 0
 
-  constructor(
-    readonly source: string,
-    readonly interpolation: Interpolation,
-  ) {}
+  constructor(source: string, interpolation: Interpolation) {
+    this.source = source
+    this.interpolation = interpolation
+  }
 
   /** Reads up to a closing bracket, or to the end of the source if there is none. */
   tokens(closing?: string): Token[] {

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
-import { sections, type Declaration } from '../reference/declarations.js'
-import { readKotlin } from '../reference/kotlin.js'
-import { readPython } from '../reference/python.js'
-import { readSwift } from '../reference/swift.js'
+import { sections, type Declaration } from '../reference/declarations.ts'
+import { readKotlin } from '../reference/kotlin.ts'
+import { readPython } from '../reference/python.ts'
+import { readSwift } from '../reference/swift.ts'
 
 const outline = (declarations: Declaration[]): string[] =>
   declarations.flatMap(({ signature, doc, members }) => [
