@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 import {
   attach,
   checkAttachment,
@@ -299,6 +300,11 @@ export class SyncedDoc extends Doc {
       : Promise.allSettled(this.#attaching)
           .then(() => new Promise((resolve) => setTimeout(resolve)))
           .then(close)
+  }
+
+  /** Closes it at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   /**

@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 import { checkFunction, checkOptions, checkString, wrongType } from './check.js'
 import { checkName } from './generated/bindings.js'
 import { init } from './init.js'
@@ -266,6 +267,11 @@ export class Workspace<Row = unknown> {
    */
   close(): Promise<void> {
     return this.#updates.isIdle ? this.#close(true) : this.#updates.settle().then(() => this.#close(true))
+  }
+
+  /** Closes it at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   /**
