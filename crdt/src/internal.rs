@@ -4,7 +4,9 @@
 pub use crdt_core::internal::{apply_as_peer, sorted};
 #[cfg(feature = "doc")]
 #[doc(no_inline)]
-pub use crdt_doc::internal::{BorrowedValue, DerivedPurpose, LazyValue, NodeNumber, ShownNode};
+pub use crdt_doc::internal::{
+    BorrowedValue, DerivedPurpose, LazyValue, NodeNumber, ShownNode, escape_key, unescape_key,
+};
 #[cfg(feature = "json")]
 #[doc(no_inline)]
 pub use crdt_doc::internal::{CELL_TYPES, Outline, Runs, Splice};
@@ -19,4 +21,4 @@ pub use crdt_doc::internal::{
 pub use crdt_interop::internal::edit;
 #[cfg(feature = "automerge")]
 #[doc(no_inline)]
-pub use crdt_interop::internal::with_formatting;
+pub use crdt_interop::internal::{SHARED_ACTOR_ID, with_formatting};

@@ -13,7 +13,6 @@ pub use {
     sync_daemon_engine::net::{greeting::cluster_name, pulse, size},
     sync_daemon_engine::peers::forget as forget_peers,
     sync_daemon_server::{ReloadReport, ReloadRequest},
-    sync_daemon_services::auth::read_text,
     sync_daemon_services::devices::{check_address as check_device_address, forget as forget_devices},
     sync_daemon_services::prefixes::check_pattern,
     sync_daemon_services::{backup, builtin, command, content},

@@ -89,7 +89,7 @@ pub struct PeerOptions {
     pub devices: crate::DeviceOptions,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
-    pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,
+    pub reload_requests: Option<tokio::sync::mpsc::Sender<sync_daemon_server::ReloadRequest>>,
 }
 
 impl PeerOptions {

@@ -16,3 +16,5 @@ pub use crate::reconcile::{Reader as ValueReader, Reading, change_structs, merge
 pub use crate::state::nodes::{NodeNumber, ShownNode};
 #[doc(no_inline)]
 pub use crate::state::values::lazy::{BorrowedValue, LazyValue};
+#[doc(no_inline)]
+pub use crate::value::pointer::{escape_key, unescape_key};

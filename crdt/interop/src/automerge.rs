@@ -27,7 +27,7 @@ use crdt_doc::{Scalar, Value};
 use uuid::Uuid;
 
 #[doc(hidden)]
-pub use rich::with_formatting;
+pub use {rich::with_formatting, sync::SHARED_ACTOR_ID};
 
 /// Where actor ids that have not 16 bytes are mapped from (UUID version 5).
 const ACTORS: Uuid = Uuid::from_u128(0x6f0c_5f3e_1d1b_4d52_9a57_30c7_0b1e_64a1);

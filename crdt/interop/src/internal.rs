@@ -2,7 +2,7 @@
 
 #[cfg(feature = "automerge")]
 #[doc(no_inline)]
-pub use crate::automerge::with_formatting;
+pub use crate::automerge::{SHARED_ACTOR_ID, with_formatting};
 #[cfg(feature = "yjs")]
 #[doc(no_inline)]
 pub use crate::yjs::edit;

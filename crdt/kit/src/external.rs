@@ -175,10 +175,8 @@ fn second_build(option: &str, text: &str) -> Result<Vec<String>, String> {
 }
 
 fn seconds(option: &str, text: &str) -> Result<Duration, String> {
-    let units = [("ms", 0.001), ("s", 1.0), ("m", 60.0), ("h", 3_600.0), ("", 1.0)];
-    let seconds =
-        units.iter().find_map(|(unit, size)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * size));
-    seconds.filter(|seconds| (0.001..=86_400.0).contains(seconds)).map(Duration::from_secs_f64).ok_or_else(
-        || format!("{option} must be a number of seconds up to a day, such as 30s or 5m, not {text:?}"),
-    )
+    let allowed = Duration::from_millis(1)..=Duration::from_hours(24);
+    crdt_input::seconds_or_duration(text).ok().filter(|time| allowed.contains(time)).ok_or_else(|| {
+        format!("{option} must be a number of seconds up to a day, such as 30s or 5m, not {text:?}")
+    })
 }

@@ -4,7 +4,7 @@ mod hunt;
 mod options;
 mod output;
 
-use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -96,7 +96,8 @@ impl<'a> Cli<'a> {
             say!("{}", HELP.replacen("\nNAME is", &format!("{}\nNAME is", self.more_help), 1).trim_end());
             return if args.is_empty() { ExitCode::from(2) } else { ExitCode::SUCCESS };
         };
-        let result = options::parse(args).map_err(Stop::Error).and_then(|options| match command.as_str() {
+        let parsed = options::parse(args).map_err(|error| Stop::Error(error.to_string()));
+        let result = parsed.and_then(|options| match command.as_str() {
             "list" => Ok(list(self.subjects, options.json)),
             "fuzz" => fuzz(self, &options),
             _ if options.keeps_going => Err("--keep-going and --known are options of fuzz".into()),
@@ -275,12 +276,8 @@ fn exhaust(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
 }
 
 fn read(file: &str) -> Result<String, String> {
-    let mut text = String::new();
-    let read = match file {
-        "-" => std::io::stdin().read_to_string(&mut text).map(|_| ()),
-        file => std::fs::read_to_string(file).map(|read| text = read),
-    };
-    read.map_err(|error| format!("{file}: {error}")).map(|()| text)
+    let text = if file == "-" { crdt_input::read(std::io::stdin()) } else { crdt_input::read_file(file) };
+    text.map_err(|error| format!("{file}: {error}"))
 }
 
 fn replay(subjects: &[Subject], options: &Options) -> Result<bool, Stop> {

@@ -35,9 +35,9 @@ fn write_replay(failure: &Counterexample, name: &str, dir: &Path) -> io::Result<
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             Err(_) => {}
         }
-        let saved = std::fs::read_to_string(&path).unwrap_or_default();
+        let saved = crdt_input::read_file(&path).unwrap_or_default();
         // The same choices can mean other edits once the type has changed.
-        let is_same = saved.trim_start_matches('\u{feff}').lines().eq(text.lines());
+        let is_same = saved.lines().eq(text.lines());
         if is_same {
             return Ok(path);
         }
@@ -114,7 +114,7 @@ fn retry_file(kit: &dyn Play, path: &Path) -> Result<Option<Box<Counterexample>>
     let unreadable = |error: &dyn std::fmt::Display| {
         format!("the saved failure {} cannot be read, so mend or delete it: {error}", path.display())
     };
-    let text = std::fs::read_to_string(path).map_err(|error| unreadable(&error))?;
+    let text = crdt_input::read_file(path).map_err(|error| unreadable(&error))?;
     let (schedule, _) = story::parse(&text).map_err(|error| unreadable(&error))?;
     // The test may no longer ask for the faults or the size with which it has failed.
     if !kit.allows(&schedule) {

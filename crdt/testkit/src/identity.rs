@@ -35,7 +35,7 @@ impl Identity {
     /// Parses a list with one identity on each line. Empty lines and those that start with `#` are skipped.
     pub(super) fn parse_list(text: &str) -> Result<Vec<Identity>, String> {
         let mut list = Vec::new();
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -73,7 +73,7 @@ mod tests {
     fn a_list_reads_back_what_a_run_prints_however_it_was_saved() {
         let error = Identity::new(Law::NoPanic, Some("TypeError in a.mjs:   view() { x: 1 } # y"));
         let all = [error.clone(), Identity::new(Law::Convergence, None)];
-        let text = format!("\u{feff}# issue 7\r\n\r\n  {error} \r\nConvergence\r\n");
+        let text = format!("# issue 7\r\n\r\n  {error} \r\nConvergence\r\n");
         assert_eq!(Identity::parse_list(&text).unwrap(), all);
         assert!(Identity::parse_list("\nTypeError").unwrap_err().starts_with("line 2 "));
     }

@@ -6,6 +6,8 @@ use std::fmt;
 
 use crdt_core::messages;
 
+use data_encoding::HEXLOWER_PERMISSIVE;
+
 use super::identity::Identity;
 use super::law::{Broken, Law};
 use super::picture;
@@ -172,7 +174,7 @@ impl fmt::Display for Counterexample {
 
 pub(super) fn replay_line(schedule: &Schedule, choices: Choices) -> String {
     let steps = schedule.to_bytes();
-    let steps = steps.chunks(8).map(|step| step.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+    let steps = steps.chunks(8).map(|step| HEXLOWER_PERMISSIVE.encode(step));
     let version = match choices {
         Choices::Five => VERSION,
         Choices::Unlimited => VERSION_UNLIMITED,
@@ -183,8 +185,7 @@ pub(super) fn replay_line(schedule: &Schedule, choices: Choices) -> String {
 
 /// Parses the output of [`Counterexample::replay`].
 pub(super) fn parse(text: &str) -> Result<(Schedule, Choices), BadReplay> {
-    let lines =
-        text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim_start().starts_with('#'));
+    let lines = crdt_input::trim(text).lines().filter(|line| !line.trim_start().starts_with('#'));
     let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
     let (version, words) = words.split_first().ok_or(BadReplay)?;
     let choices = match *version {
@@ -193,12 +194,9 @@ pub(super) fn parse(text: &str) -> Result<(Schedule, Choices), BadReplay> {
         VERSION_WITH_PALETTE => Choices::WithPalette,
         _ => return Err(BadReplay),
     };
-    let digits = words.concat();
-    let digits = digits.as_bytes();
-    if digits.is_empty() || !digits.len().is_multiple_of(16) || !digits.iter().all(u8::is_ascii_hexdigit) {
+    let bytes = HEXLOWER_PERMISSIVE.decode(words.concat().as_bytes()).map_err(|_| BadReplay)?;
+    if bytes.is_empty() || !bytes.len().is_multiple_of(8) {
         return Err(BadReplay);
     }
-    let digit = |c: u8| char::from(c).to_digit(16).unwrap_or_default() as u8;
-    let bytes: Vec<u8> = digits.chunks(2).map(|two| two.iter().fold(0, |n, c| n << 4 | digit(*c))).collect();
     Ok((Schedule::from_bytes(&bytes), choices))
 }

@@ -100,7 +100,7 @@ fn search(kit: &Engine, name: &str, seed: u64, schedules: u64) -> Option<Box<Cou
 
 #[allow(clippy::panic)] // A test fails by panicking.
 fn replay(kit: &Engine, file: &str) -> Option<Box<Counterexample>> {
-    let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("cannot read {file}: {error}"));
+    let text = crdt_input::read_file(file).unwrap_or_else(|error| panic!("cannot read {file}: {error}"));
     match kit.replay(&text) {
         Ok(()) => None,
         Err(ReplayError::Failed(failure)) => Some(failure),

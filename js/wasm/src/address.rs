@@ -12,6 +12,7 @@ use std::ops::Range;
 
 use crdt::doc::{ListMut, MapMut, Ref, Scalar, TextMut, TreeMut, Tx, Value};
 use crdt::internal::ShownNode;
+use crdt::internal::unescape_key;
 use crdt::{Doc, Dot};
 use wasm_bindgen::JsValue;
 
@@ -212,7 +213,7 @@ impl Place {
         let Some(((_, step), rest)) = steps.split_first() else { return edit(slot) };
         match step {
             Step::Key(key) => {
-                let key = unescape(&self.pointer[key.clone()]);
+                let key = unescape_key(&self.pointer[key.clone()]);
                 slot.with_map(|map| self.descend(Slot::Key(map, &key), rest, edit))
             }
             Step::Element(index) => self.descend(Slot::Element(&mut slot.list()?, *index), rest, edit),
@@ -293,10 +294,6 @@ fn push_generation(address: &mut String, doc: &Doc, pointer: &str) -> bool {
 fn is_deleted(doc: &Doc, pointer: &str, generation: &str) -> bool {
     let record = doc.at_pointer(pointer);
     !record.exists() && record.map_generation() != generation.parse().ok()
-}
-
-pub(crate) fn unescape(segment: &str) -> Cow<'_, str> {
-    if segment.contains('~') { segment.replace("~1", "/").replace("~0", "~").into() } else { segment.into() }
 }
 
 fn is_hidden(doc: &Doc, pointer: &str, target: Target) -> bool {

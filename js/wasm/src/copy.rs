@@ -1,10 +1,11 @@
 //! [`RawExcerpt`]: a container on its way to another place or document.
 
 use crdt::doc::{Excerpt, Scalar, Shape};
+use crdt::internal::unescape_key;
 use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Place, Resolved, Target, unescape};
+use crate::address::{Place, Resolved, Target};
 use crate::collections::Nested;
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, error};
@@ -67,7 +68,7 @@ impl RawExcerpt {
                 map.delete_value_with(&outer, &Shape::new().declared())?;
             }
             if needs_list {
-                map.create_list(&unescape(&outer[1..]));
+                map.create_list(&unescape_key(&outer[1..]));
             }
             map.insert_copy(&path, &self.excerpt, &mut &new_id)
         })

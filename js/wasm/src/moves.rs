@@ -2,6 +2,7 @@
 
 use crdt::Doc;
 use crdt::doc::{ContainerId, MoveError};
+use crdt::internal::escape_key;
 use wasm_bindgen::prelude::*;
 
 use crate::address::{self, Place, Resolved, Target, other_type};
@@ -52,7 +53,7 @@ impl RawDoc {
     fn displaced(&self, source: &ContainerId, map: &Resolved, key: &str) -> Option<ContainerId> {
         let doc = Some(self.read()).filter(|doc| doc.is_declared())?;
         let map = address::pointer_of(&doc, map).ok()??;
-        let pointer = format!("{map}/{}", key.replace('~', "~0").replace('/', "~1"));
+        let pointer = format!("{map}/{}", escape_key(key));
         let is_around = format!("{}/", doc.locate(source)?).starts_with(&format!("{pointer}/"));
         if is_around { None } else { doc.container_id(&pointer) }
     }

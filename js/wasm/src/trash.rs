@@ -1,6 +1,7 @@
 //! The trash of a declared document, and the edits that move records into it and out of it.
 
 use crdt::doc::{ContainerId, MoveError, Shape, Trashed, Value};
+use crdt::internal::escape_key;
 use wasm_bindgen::prelude::*;
 
 use crate::address::{Place, Slot, Target};
@@ -48,7 +49,7 @@ fn holds_maps(value: &Value) -> bool {
 /// Deletes the value under a key, and sends its maps to the trash.
 pub(crate) fn trash_entry(slot: Slot<'_, '_>) -> Result<()> {
     let (map, key) = slot.key()?;
-    let pointer = format!("/{}", key.replace('~', "~0").replace('/', "~1"));
+    let pointer = format!("/{}", escape_key(key));
     map.delete_value_with(&pointer, &Shape::new().declared()).map_err(value_error)
 }
 

@@ -1,11 +1,12 @@
 //! Reads and writes whole values.
 
 use crdt::doc::{MapMut, Ref, Scalar, Shape, Value, ValueError, ValueErrorKind};
+use crdt::internal::unescape_key;
 use crdt::internal::{IdScope, ShapeRule, UNASSIGNED_IDS};
 use crdt::{Doc, ReplicaId};
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Place, Resolved, Slot, Target, other_type, unescape};
+use crate::address::{Place, Resolved, Slot, Target, other_type};
 use crate::changes::pack_conflicts;
 use crate::collections::Nested;
 use crate::doc::RawDoc;
@@ -157,7 +158,7 @@ impl RawDoc {
                 map.delete_value_with(&list, &Shape::new().declared())?;
             }
             if is_taken {
-                map.create_list(&unescape(&list[1..]));
+                map.create_list(&unescape_key(&list[1..]));
             }
             values.iter().enumerate().try_for_each(|(offset, value)| {
                 let last = index.map_or("-".to_owned(), |index| (index + offset).to_string());

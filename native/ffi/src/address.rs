@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crdt::doc::Value;
+use crdt::internal::unescape_key;
 use parking_lot::Mutex;
 use sync_daemon_client::records_with;
 
@@ -51,7 +52,7 @@ impl Address {
     /// The address of the map that the part is in, and the part's key there. `None` for the root and for a record.
     pub(crate) fn split_key(&self) -> Option<(Address, String)> {
         let (Step::Key(key), parent) = self.0.split_last()? else { return None };
-        Some((Address(parent.to_vec()), key.replace("~1", "/").replace("~0", "~")))
+        Some((Address(parent.to_vec()), unescape_key(key).into_owned()))
     }
 
     /// Whether the part's map is there, and lacks its key.

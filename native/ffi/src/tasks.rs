@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use sync_daemon_store::platform::runtime;
 use tokio::sync::watch;
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::task::JoinHandle;
 
 use crate::closable::check_process;
 use crate::error::RawErrorKind::{Cancelled, Other};
@@ -66,18 +66,10 @@ pub(crate) async fn stoppable<T: Send + 'static>(
             result = call => result,
         }
     });
-    let _abort = AbortOnDrop(task.abort_handle());
+    let _abort = std::mem::DropGuard::new(task.abort_handle(), |task| task.abort());
     join(task).await
 }
 
 async fn join<T>(task: JoinHandle<Result<T>>) -> Result<T> {
     task.await.unwrap_or_else(|panic| Err(Other.because(panic)))
-}
-
-struct AbortOnDrop(AbortHandle);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }

@@ -53,7 +53,7 @@ impl<T: Content> Binding<T> {
         Binding {
             documents: documents.by_id(),
             name: name.clone(),
-            view: Arc::new(View::new(options.hides_all_unfit())),
+            view: Arc::new(View::new()),
             options: Arc::new(options),
             status: Signal::new(documents.first_status(name).await),
             uploads: Uploads::new(documents.attachments(name)),

@@ -53,10 +53,6 @@ impl<T: Content> OpenOptions<T> {
         self.shape.is_text(path)
     }
 
-    pub(crate) fn hides_all_unfit(&self) -> bool {
-        self.shape.hides_unfit()
-    }
-
     pub(crate) fn check(&self) -> Result<(), ValueError> {
         self.shape.check_type::<T>()
     }

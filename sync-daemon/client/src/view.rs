@@ -14,8 +14,6 @@ use crate::signal::{Signal, lock};
 pub(crate) struct View<T> {
     state: Mutex<State<T>>,
     changes: Signal<()>,
-    /// Whether the app's shape has asked for that by name.
-    hides_all_unfit: bool,
 }
 
 /// The app's value, and the parts that it leaves out.
@@ -65,20 +63,15 @@ impl<T: DeserializeOwned> State<T> {
 }
 
 impl<T: DeserializeOwned> View<T> {
-    pub(crate) fn new(hides_all_unfit: bool) -> Self {
+    pub(crate) fn new() -> Self {
         // Only a deleted document is opened without content.
         let value = Err("it was deleted".to_owned());
         let state = State { value, hydrated: None, is_outdated: false, has_hidden: false };
-        View { state: Mutex::new(state), changes: Signal::new(()), hides_all_unfit }
+        View { state: Mutex::new(state), changes: Signal::new(()) }
     }
 
     pub(crate) fn get(&self) -> Result<Arc<T>, HandleError> {
-        let mut state = lock(&self.state);
-        let (value, content, hidden) = state.read()?;
-        if !self.hides_all_unfit && hidden.iter().any(|part| is_number_among_records(part, value)) {
-            value.hydrate::<T>()?;
-        }
-        Ok(Arc::clone(content))
+        Ok(Arc::clone(lock(&self.state).read()?.1))
     }
 
     pub(crate) fn hidden(&self) -> Result<Vec<Unfit>, HandleError> {
@@ -182,10 +175,4 @@ fn skipping_hidden(path: &str, value: &Value, hidden: &[Unfit]) -> Option<String
         }
     }
     Some(seen)
-}
-
-/// Whether a list of structs has a number. That is no record of any release, and programs written for 0.5.0 rely on the error.
-fn is_number_among_records(part: &Unfit, value: &Value) -> bool {
-    let list = part.path.rsplit_once('/').and_then(|(parent, _)| value.pointer(parent)?.as_list());
-    list.is_some() && part.value.as_f64().is_some() && part.reason.to_string().contains("expected struct")
 }

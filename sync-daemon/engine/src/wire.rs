@@ -482,8 +482,7 @@ impl Wire {
     pub(crate) fn close(&self, code: CloseCode, reason: &str) {
         self.meter.set_end(reason);
         // The reason in a close frame has at most 123 bytes.
-        let end = (0..=reason.len().min(120)).rev().find(|end| reason.is_char_boundary(*end)).unwrap_or(0);
-        let reason = reason.get(..end).unwrap_or_default();
+        let reason = &reason[..reason.floor_char_boundary(120)];
         let mut frame = Vec::new();
         self.frame(CLOSE, &[&u16::from(code).to_be_bytes(), reason.as_bytes()], &mut frame);
         let mut out = self.out();

@@ -27,7 +27,7 @@ pub(super) struct Url {
 impl Url {
     /// `example` shows the expected form in errors.
     pub(super) fn parse(text: &str, schemes: &[&str], example: &str) -> Result<Url, BadUrl> {
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = crdt_input::trim(text);
         let (scheme, rest) = text
             .split_once("://")
             .map(|(scheme, rest)| (scheme.to_ascii_lowercase(), rest))

@@ -33,7 +33,6 @@ mod question;
 pub mod revocations;
 mod ring_backend;
 mod separate_rights;
-mod text_file;
 mod verifier;
 
 use std::fmt;
@@ -56,7 +55,6 @@ pub use keys::{BadKeys, Keys};
 pub use options::{AuthOptions, Jwks};
 pub use question::{Action, Question};
 pub use separate_rights::SeparateRights;
-pub use text_file::read_text;
 
 /// The maximum length of a token, in bytes. It must fit into the headers of a request.
 pub const MAX_TOKEN: usize = 8 << 10;

@@ -352,7 +352,7 @@ fn a_configuration_is_checked_and_shown() {
     let keys = dir.path().join("keys");
     let keys = keys.to_str().unwrap();
     sync_daemon(&["access-token", "--keys", keys, "--write", "*"]).success();
-    let more = ["--keys", keys, "--host", "sync.example", "--ca", "ca.pem", "--fleet-secret", "hidden"];
+    let more = ["--keys", keys, "--host", "sync.example", "--ca", "ca.pem", "--sketch-secret", "hidden"];
     let shown = sync_daemon(&[&["run", "--config", path, "--print-config"], &more[..]].concat()).out;
     assert!(shown.contains(keys) && shown.contains("sync.example") && shown.contains("ca.pem"), "{shown}");
     assert!(!shown.contains("hidden") && shown.contains("\n# "), "{shown}");

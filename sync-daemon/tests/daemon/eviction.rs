@@ -71,7 +71,7 @@ async fn documents_cost_disk_until_they_are_needed() {
     let mut more = vec!["--cache-mb", &cache];
     let fleet = std::env::var("FLEET").unwrap_or_default();
     if !fleet.is_empty() {
-        more.extend(["--fleet-secret", &fleet]);
+        more.extend(["--sketch-secret", &fleet]);
     }
     let process = Process::start(dir.path(), free_address(), &more).await;
     let started = began.elapsed();
@@ -135,7 +135,7 @@ async fn daemons_exchange_only_documents_that_differ() {
     let fleet = std::env::var("FLEET").unwrap_or("".into());
     let mut options = vec!["--cache-mb", "4"];
     if !fleet.is_empty() {
-        options.extend(["--fleet-secret", &fleet]);
+        options.extend(["--sketch-secret", &fleet]);
     }
     let first = Process::start(dirs[0].path(), free_address(), &options).await;
     let url = format!("ws://{}", first.address);

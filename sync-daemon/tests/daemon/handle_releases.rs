@@ -93,8 +93,8 @@ async fn records_of_a_new_variant_are_hidden_listed_and_kept() {
 }
 
 #[tokio::test]
-async fn a_number_among_records_is_hidden_if_the_shape_asks_for_that() {
-    let board = open::<Board>(Shape::new().hide_unfit(), json!({"cards": [7, plain("a")]})).await;
+async fn a_number_among_records_is_hidden() {
+    let board = open::<Board>(Shape::new(), json!({"cards": [7, plain("a")]})).await;
     assert_eq!(board.get().unwrap().cards.len(), 1);
 }
 

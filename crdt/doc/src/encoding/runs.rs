@@ -32,7 +32,7 @@ pub fn with_runs(delta: &Delta) -> Option<Delta> {
     let without_authors = section::strip(delta);
     let events = without_history(&without_authors);
     let (state, at) = find_state(&events, &table).ok()??;
-    // A peer that predates moves closes the link if it finds them in this form, instead of refusing one document.
+    // No release has sent moves in this form, and a peer closes the link if it cannot restore a delta.
     if state.fragment.root().get(&Key::moves()).is_some() {
         return None;
     }

@@ -16,7 +16,7 @@ pub(super) mod view;
 
 use super::sequence::chunk::small;
 use btree::{BTree, push};
-use metrics::{Extent, Unit, boundary};
+use metrics::{Extent, Unit};
 use view::{Pieces, byte_in};
 
 /// The longest piece, in bytes.
@@ -66,7 +66,7 @@ impl Rope {
         let (mut piece, before) = self.tree.find(Unit::Chars, pos);
         let mut byte = self.pieces[piece].byte(pos - before);
         while !text.is_empty() {
-            let (slice, rest) = text.split_at(boundary(text, MAX_PIECE));
+            let (slice, rest) = text.split_at(text.floor_char_boundary(MAX_PIECE));
             while self.pieces[piece].text.len() + slice.len() > MAX_PIECE {
                 (piece, byte) = self.make_room(piece, byte, slice.len());
             }
@@ -84,7 +84,8 @@ impl Rope {
         let text = &self.pieces[piece].text;
         // Typing at an end, forwards or backwards, leaves full pieces behind.
         let at_end = byte == 0 || byte == text.len();
-        let cut = if at_end || wanted > MAX_PIECE / 2 { byte } else { boundary(text, text.len() / 2) };
+        let cut =
+            if at_end || wanted > MAX_PIECE / 2 { byte } else { text.floor_char_boundary(text.len() / 2) };
         let rest = match cut {
             0 => std::mem::take(&mut self.pieces[piece].text),
             cut => self.pieces[piece].text.split_off(cut),

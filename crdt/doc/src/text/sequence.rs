@@ -25,7 +25,7 @@ use std::cmp::Ordering;
 use smallvec::SmallVec;
 
 use super::rope::btree::{BTree, push};
-use super::rope::metrics::{Extent, Unit, boundary, byte_of_char};
+use super::rope::metrics::{Extent, Unit, byte_of_char};
 use super::rope::view::Pieces;
 use by_number::ByNumber;
 use chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot};
@@ -355,7 +355,7 @@ impl Sequence {
         }
         let mut rest = text;
         let slices = std::iter::from_fn(|| {
-            let (slice, after) = rest.split_at(boundary(rest, MAX_BYTES));
+            let (slice, after) = rest.split_at(rest.floor_char_boundary(MAX_BYTES));
             rest = after;
             (!slice.is_empty()).then(|| (slice, Extent::of(slice)))
         });

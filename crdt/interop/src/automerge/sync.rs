@@ -21,6 +21,10 @@ use crdt_sync::MAX_CLIENTS;
 
 use super::{AutomergeDoc, FORMAT, dot, guarded, validate};
 
+/// The refusal of a change whose sequence number its actor has used for another change, or has not reached.
+pub const SHARED_ACTOR_ID: ApplyError =
+    ApplyError::Refused("an actor's changes are not numbered consecutively; two clients may share its id");
+
 /// The most unacknowledged messages that are remembered. Acknowledgements of older ones are resolved against
 /// the document.
 const MAX_UNACKED: usize = 64;
@@ -247,9 +251,7 @@ impl Exchange {
                 self.waiting.entry(hash).or_default().push(change);
                 continue;
             } else if dot.seq != version.get(dot.replica) + 1 {
-                return Err(ApplyError::Refused(
-                    "an actor's changes are not numbered consecutively; two clients may share its id",
-                ));
+                return Err(SHARED_ACTOR_ID);
             }
             version.advance(dot.replica, dot.seq);
             taken.insert(hash);

@@ -227,7 +227,8 @@ impl Connection {
         loop {
             if let Some(len) = self.output[searched..].iter().position(|byte| *byte == b'\n') {
                 let line = &self.output[self.consumed..searched + len];
-                let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
+                // .NET starts its output with a byte order mark. The parser of the reply reports what is not text.
+                let line = str::from_utf8(line).map_or(line, |text| crdt_input::trim(text).as_bytes());
                 searched += len + 1;
                 self.consumed = searched;
                 if !line.is_empty() {

@@ -16,7 +16,7 @@ use crate::time::now;
 
 /// Reads the failures that the user has set aside.
 pub(super) fn read_known(path: &Path) -> Result<Vec<Identity>, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+    let text = crdt_input::read_file(path).map_err(|error| error.to_string());
     text.and_then(|text| Identity::parse_list(&text)).map_err(|error| format!("{}: {error}", path.display()))
 }
 

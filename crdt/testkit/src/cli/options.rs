@@ -3,6 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use lexopt::Arg::{Long, Value};
+use lexopt::{Error, Parser, ValueExt as _};
+
 use crate::exhaustive::Scope;
 use crate::schedule::Schedule;
 use crate::story::Counterexample;
@@ -78,7 +81,7 @@ impl Options {
     }
 }
 
-pub(super) fn parse(args: &[String]) -> Result<Options, String> {
+pub(super) fn parse(args: &[String]) -> Result<Options, Error> {
     let mut options = Options {
         names: Vec::new(),
         schedules: None,
@@ -97,41 +100,30 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
         internals: false,
     };
     let mut edits = None;
-    let mut args = args.iter();
-    while let Some(name) = args.next() {
-        match name.as_str() {
-            "--json" => options.json = true,
-            "--fresh" => options.fresh = true,
-            "--keep-going" => options.keeps_going = true,
-            "--internals" => options.internals = true,
-            "--quiet" => options.quiet = true,
-            "--allow-unreached" => options.allow_unreached = true,
-            name if !name.starts_with("--") => options.names.push(name.to_owned()),
-            name => {
-                let value =
-                    args.next().ok_or_else(|| format!("option {name} is unknown or needs a value"))?;
-                let number = || value.parse().map_err(|_| format!("{name} must be a number, not {value}"));
-                let small = |most| {
-                    number().and_then(|n: u64| match u8::try_from(n) {
-                        Ok(n) if (1..=most).contains(&n) => Ok(n),
-                        _ => Err(format!("{name} must be between 1 and {most}")),
-                    })
-                };
-                match name {
-                    "--schedules" => options.schedules = Some(number()?),
-                    "--steps" => options.steps = Some(Schedule::parse_steps(name, value)?),
-                    "--seed" => options.seed = number()?,
-                    "--threads" => options.threads = small(255)?.into(),
-                    "--for" => options.time = Some(duration(value)?),
-                    "--replicas" => options.scope.replicas = small(8)?.max(2),
-                    "--edits" => edits = Some(small(8)?),
-                    "--total" => options.scope.total = small(64)?,
-                    "--commands" => options.scope.commands = small(255)?,
-                    "--out" => options.out = value.into(),
-                    "--known" => options.known = Some(value.into()),
-                    _ => return Err(format!("unknown option {name}")),
-                }
+    let mut parser = Parser::from_args(args);
+    while let Some(arg) = parser.next()? {
+        match arg {
+            Value(name) => options.names.push(name.string()?),
+            Long("json") => options.json = true,
+            Long("fresh") => options.fresh = true,
+            Long("keep-going") => options.keeps_going = true,
+            Long("internals") => options.internals = true,
+            Long("quiet") => options.quiet = true,
+            Long("allow-unreached") => options.allow_unreached = true,
+            Long("schedules") => options.schedules = Some(number(&mut parser, "--schedules")?),
+            Long("steps") => {
+                options.steps = Some(Schedule::parse_steps("--steps", &parser.value()?.string()?)?)
             }
+            Long("seed") => options.seed = number(&mut parser, "--seed")?,
+            Long("threads") => options.threads = small(&mut parser, "--threads", 255)?.into(),
+            Long("for") => options.time = Some(crdt_input::duration(&parser.value()?.string()?)?),
+            Long("replicas") => options.scope.replicas = small(&mut parser, "--replicas", 8)?.max(2),
+            Long("edits") => edits = Some(small(&mut parser, "--edits", 8)?),
+            Long("total") => options.scope.total = small(&mut parser, "--total", 64)?,
+            Long("commands") => options.scope.commands = small(&mut parser, "--commands", 255)?,
+            Long("out") => options.out = parser.value()?.into(),
+            Long("known") => options.known = Some(parser.value()?.into()),
+            other => return Err(other.unexpected()),
         }
     }
     options.keeps_going |= options.known.is_some();
@@ -140,15 +132,12 @@ pub(super) fn parse(args: &[String]) -> Result<Options, String> {
     Ok(options)
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("invalid duration {text}: use a form such as 30s, 5m or 1h");
-    let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-    let n: u64 = text[..split].parse().map_err(|_| wrong())?;
-    let unit = match &text[split..] {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        _ => return Err(wrong()),
-    };
-    Ok(Duration::from_secs(n.saturating_mul(unit)))
+fn number(parser: &mut Parser, name: &str) -> Result<u64, Error> {
+    let value = parser.value()?.string()?;
+    value.parse().map_err(|_| format!("{name} must be a number, not {value}").into())
+}
+
+fn small(parser: &mut Parser, name: &str, most: u8) -> Result<u8, Error> {
+    let number = u8::try_from(number(parser, name)?).ok().filter(|number| (1..=most).contains(number));
+    number.ok_or_else(|| format!("{name} must be between 1 and {most}").into())
 }

@@ -2,6 +2,7 @@
 
 use crdt::Doc;
 use crdt::doc::{ContainerId, ListMut, MapMut, Scalar, TextMut, Value};
+use crdt::internal::{escape_key, unescape_key};
 use crdt::text::Text;
 
 use crate::error::HandleError;
@@ -130,7 +131,7 @@ fn steps_to(doc: &Doc, pointer: &str) -> Vec<Step> {
     for key in pointer.split('/').skip(1) {
         end += 1 + key.len();
         let is_list = end < pointer.len() && doc.at_pointer(&pointer[..end]).list_len().is_some();
-        steps.push(Step { key: key.replace("~1", "/").replace("~0", "~"), is_list });
+        steps.push(Step { key: unescape_key(key).into_owned(), is_list });
     }
     steps
 }
@@ -165,7 +166,7 @@ pub fn records_with(value: &Value, key: &str, id: &Value) -> Vec<String> {
             }
             for (name, entry) in entries {
                 for below in records_with(entry, key, id) {
-                    found.push(format!("/{}{below}", name.replace('~', "~0").replace('/', "~1")));
+                    found.push(format!("/{}{below}", escape_key(name)));
                 }
             }
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crdt::Doc;
 use crdt::doc::{Scalar, Value};
+use crdt::internal::unescape_key;
 
 use super::Handle;
 use crate::error::HandleError;
@@ -133,7 +134,7 @@ impl<T: Content> Source for Handle<T> {
 fn part_at<'a>(mut value: &'a mut Value, path: &str) -> Option<&'a mut Value> {
     for key in path.split('/').skip(1) {
         value = match value {
-            Value::Map(entries) => entries.get_mut(&key.replace("~1", "/").replace("~0", "~"))?,
+            Value::Map(entries) => entries.get_mut(&*unescape_key(key))?,
             Value::List(elements) => elements.get_mut(key.parse::<usize>().ok()?)?,
             Value::Scalar(_) => return None,
         };

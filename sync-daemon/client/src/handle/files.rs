@@ -1,7 +1,8 @@
 //! The attachments of a [`Handle`], and [`AttachmentRef`], which a document stores for each.
 
 use std::io::Cursor;
-use std::path::{Path, PathBuf};
+use std::mem::DropGuard;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
@@ -107,12 +108,14 @@ impl<T: Content> Handle<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub async fn download(&self, reference: &AttachmentRef, to: &Path) -> Result<(), AttachmentError> {
-        let partial = PartialFile(to.with_file_name(format!(".{:016x}.part", platform::new_number())));
+        let partial = to.with_file_name(format!(".{:016x}.part", platform::new_number()));
+        // A download that fails or is cancelled leaves no file. A complete one has another name by then.
+        let partial = DropGuard::new(partial, |path| _ = std::fs::remove_file(path));
         let download = async {
-            let mut file = File::create(&partial.0).await?;
+            let mut file = File::create(&*partial).await?;
             self.attachments().read_into(&reference.hash, &mut file).await?;
             file.sync_all().await?;
-            Ok(tokio::fs::rename(&partial.0, to).await?)
+            Ok(tokio::fs::rename(&*partial, to).await?)
         };
         runtime::enter(download).await
     }
@@ -127,15 +130,5 @@ impl<T: Content> Handle<T> {
     /// ```
     pub fn attachments(&self) -> Attachments {
         self.shared.engine.documents_by_name().attachments(self.binding().name())
-    }
-}
-
-/// The file of a download, which is removed if that fails or is cancelled.
-struct PartialFile(PathBuf);
-
-impl Drop for PartialFile {
-    fn drop(&mut self) {
-        // A complete download has another name by now.
-        let _ = std::fs::remove_file(&self.0);
     }
 }

@@ -151,8 +151,7 @@ fn read_pem(path: &Path) -> Result<String, StartError> {
 }
 
 fn plain_pem(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes).replace('\u{feff}', "\n");
-    text.lines().flat_map(|line| [line.trim(), "\n"]).collect()
+    crdt_input::decode_lossy(bytes).lines().flat_map(|line| [crdt_input::trim(line), "\n"]).collect()
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, StartError> {

@@ -15,12 +15,12 @@ const HEADER: &str =
 /// Reads the added peers of a data directory, which need not exist yet.
 fn read(dir: &Path) -> Result<Vec<Member>, StartError> {
     let unusable = |source| StartError::DataDir { path: dir.to_owned(), source };
-    let text = match std::fs::read_to_string(dir.join(FILE)) {
+    let text = match crdt_input::read_file(dir.join(FILE)) {
         Ok(text) => text,
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => String::new(),
         Err(error) => return Err(unusable(io::Error::new(error.kind(), format!("{FILE}: {error}")))),
     };
-    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    let lines = (1..).zip(text.lines().map(str::trim));
     let parse = |(number, line): (usize, &str)| {
         Member::parse(line, Source::Added).map_err(|_| {
             let message = format!("line {number} of {FILE} is not a valid peer address");

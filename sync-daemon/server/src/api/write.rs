@@ -25,6 +25,7 @@ mod reuse;
 use std::time::Duration;
 
 use crdt::internal::ShapeRule;
+use crdt::internal::unescape_key;
 use crdt::sync::{Kind, MAX_TRANSFER};
 use futures_util::FutureExt;
 use hyper::StatusCode;
@@ -156,8 +157,8 @@ async fn patch(request: Request) -> Handled {
 
 /// For generated clients, which cannot choose between two types: an array is a JSON patch, and anything else a merge patch.
 fn parse_either_patch(text: &[u8]) -> Result<JsonEdit, JsonError> {
-    let start = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).trim_ascii_start();
-    if start.starts_with(b"[") { JsonEdit::parse_json_patch(text) } else { JsonEdit::parse_merge_patch(text) }
+    let is_array = crdt_input::decode(text).is_ok_and(|text| text.trim_start().starts_with('['));
+    if is_array { JsonEdit::parse_json_patch(text) } else { JsonEdit::parse_merge_patch(text) }
 }
 
 /// Merges a native update into the document, which it creates if necessary.
@@ -221,7 +222,7 @@ fn with_rule(options: JsonOptions, rule: &ShapeRule, pointer: &str) -> Result<Js
             "a JSON pointer to a field of all elements of a list, such as /rows/*/sku",
         ));
     };
-    Ok(options.key(list, &field.replace("~1", "/").replace("~0", "~")))
+    Ok(options.key(list, &unescape_key(field)))
 }
 
 /// Reads the parameters that say how JSON is written, such as `?text=` and `?declared=`.

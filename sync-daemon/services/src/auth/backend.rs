@@ -257,8 +257,8 @@ fn is_wide(granted: &Granted) -> bool {
 
 /// Parses a positive answer. Errors do not quote it, because it may contain a user's data.
 fn parse(body: &[u8]) -> Result<Statement, String> {
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    let answer = serde_json::from_slice(body).ok().filter(Value::is_object);
+    let text = crdt_input::decode(body).unwrap_or_default();
+    let answer = serde_json::from_str(&text).ok().filter(Value::is_object);
     let answer = answer.ok_or("the response is not a JSON object")?;
     if ["exp", "nbf"].iter().filter_map(|name| answer.get(name)).any(|time| !time.is_number()) {
         return Err("`exp` or `nbf` in the response is not a number".to_owned());

@@ -28,7 +28,7 @@ pub(super) fn endpoint(issuer: &str, authority: Option<&Path>) -> Result<Endpoin
 
 /// The URL of the key set in a configuration, if that is the configuration of this issuer.
 pub(super) fn key_set_url(configuration: &str, issuer: &str) -> Result<String, String> {
-    let configuration: Value = serde_json::from_str(configuration.trim_start_matches('\u{feff}'))
+    let configuration: Value = serde_json::from_str(configuration)
         .map_err(|error| format!("the OpenID configuration is not JSON ({error})"))?;
     let named = configuration.get("issuer");
     if named.is_none_or(|named| named != issuer) {

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::endpoint::{self, Endpoint};
 use super::key_set::{self, PublicKey};
-use super::{Jwks, discovery, invalid, read_text};
+use super::{Jwks, discovery, invalid};
 use crate::metrics::Instruments;
 
 /// How often a URL is fetched.
@@ -99,7 +99,7 @@ impl KeyCache {
             Jwks::File(path) => {
                 let unusable =
                     |cause: &dyn fmt::Display| invalid("--jwks", format!("{}: {cause}", path.display()));
-                let text = read_text(path).map_err(|error| unusable(&error))?;
+                let text = crdt_input::read_file(path).map_err(|error| unusable(&error))?;
                 let keys = key_set::parse(&text).map_err(|error| unusable(&error))?;
                 if keys.is_empty() {
                     return Err(unusable(&NO_USABLE_KEY));
@@ -289,13 +289,13 @@ impl fmt::Display for Source {
 
 async fn fetch(endpoint: &Endpoint, deadline: Instant) -> Result<String, String> {
     match endpoint.get(HeaderMap::new(), deadline.saturating_duration_since(Instant::now())).await? {
-        (StatusCode::OK, body) => Ok(String::from_utf8_lossy(&body).into_owned()),
+        (StatusCode::OK, body) => Ok(crdt_input::decode_lossy(&body).into_owned()),
         (status, _) => Err(endpoint::unexpected(status)),
     }
 }
 
 async fn read_file(path: &Path) -> Result<String, String> {
     let path = path.to_owned();
-    let read = tokio::task::spawn_blocking(move || read_text(&path)).await;
+    let read = tokio::task::spawn_blocking(move || crdt_input::read_file(&path)).await;
     read.unwrap_or_else(|error| Err(error.into())).map_err(|error| error.to_string())
 }

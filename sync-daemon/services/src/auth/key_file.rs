@@ -44,8 +44,7 @@ const AGE_RECIPIENT: usize = 62;
 /// Returns the secrets of a key file, in order.
 pub(super) fn secrets(text: &str) -> Result<Vec<&str>, BadKeys> {
     // Files that were concatenated can have a byte order mark in any line.
-    let is_padding = |c: char| c.is_whitespace() || c == '\u{feff}';
-    let lines = text.lines().flat_map(|line| line.split('\r')).map(|line| line.trim_matches(is_padding));
+    let lines = text.lines().flat_map(|line| line.split('\r')).map(crdt_input::trim);
     let lines: Vec<(usize, &str)> =
         (1..).zip(lines).filter(|(_, line)| !line.is_empty() && !is_comment(line)).collect();
     // This check comes first because public material often has short lines too, and "too short" would mislead.

@@ -85,8 +85,8 @@ impl PublicKey {
 /// The usable keys of a set; there may be none. Errors do not quote the text, which may be a secret that was given by mistake.
 pub(super) fn parse(text: &str) -> Result<Vec<PublicKey>, String> {
     const EXPECTED: &str = r#"expected a JSON Web Key Set, {"keys": [...]}"#;
-    let set: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| format!("{EXPECTED}, but this is not JSON ({error})"))?;
+    let set: Value =
+        serde_json::from_str(text).map_err(|error| format!("{EXPECTED}, but this is not JSON ({error})"))?;
     let Some(Value::Array(keys)) = set.get("keys") else {
         return Err(match set.get("jwks_uri").and_then(Value::as_str) {
             Some(url) => format!("this is an OpenID configuration; its key set is at {url:?}"),

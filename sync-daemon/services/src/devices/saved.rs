@@ -87,17 +87,16 @@ fn read(path: &Path) -> io::Result<Option<Content>> {
     struct Head {
         format: u32,
     }
-    let text = match std::fs::read_to_string(path) {
+    let text = match crdt_input::read_file(path) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             return Ok(None);
         }
         text => text?,
     };
-    let text = text.trim_start_matches('\u{feff}');
-    if serde_json::from_str::<Head>(text)?.format != FORMAT {
+    if serde_json::from_str::<Head>(&text)?.format != FORMAT {
         return Err(io::Error::other("a later version has written it"));
     }
-    let mut content: Content = serde_json::from_str(text)?;
+    let mut content: Content = serde_json::from_str(&text)?;
     content.key()?;
     content.devices.iter().try_for_each(|record| record.grant().check()).map_err(io::Error::other)?;
     for record in &mut content.devices {

@@ -1,12 +1,11 @@
-//! Parses the command line of every command as people type it: `~` in a path stands for the home directory, an empty
-//! environment variable counts as unset, and a duration has a unit.
+//! Parses the command line of every command as people type it: `~` in a path stands for the home directory, and an
+//! empty environment variable counts as unset.
 
 pub(crate) mod stars;
 
 use std::any::TypeId;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -71,19 +70,4 @@ pub(crate) fn expand_home(path: &Path) -> Result<PathBuf, &'static str> {
     let Ok(rest) = path.strip_prefix("~") else { return Ok(path.to_owned()) };
     let home = std::env::home_dir().ok_or("cannot expand ~, because there is no home directory")?;
     Ok(home.join(rest))
-}
-
-/// Parses a duration such as 500ms, 30s or 10m.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let units = [("ms", 0.001), ("s", 1.0), ("m", 60.0), ("h", 3_600.0), ("d", 86_400.0)];
-    let seconds = units.into_iter().find_map(|(unit, seconds)| {
-        let n: f64 = text.strip_suffix(unit)?.parse().ok()?;
-        Some(n * seconds)
-    });
-    let duration = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    duration.ok_or_else(|| {
-        format!(
-            "{text:?} is not a duration: expected a number and a unit, such as 500ms, 30s, 10m, 2h or 30d"
-        )
-    })
 }

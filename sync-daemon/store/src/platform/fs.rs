@@ -7,9 +7,6 @@ use std::fs::{DirBuilder, File};
 use std::io;
 use std::path::Path;
 
-#[cfg(unix)]
-use rustix::fs::{FlockOperation, flock};
-
 /// Creates a directory unless it exists. On Unix, only its owner can read it. On Windows it inherits the
 /// permissions of its parent.
 pub(crate) fn create_private_directory(dir: &Path) -> io::Result<()> {
@@ -31,15 +28,13 @@ pub(crate) fn lock_directory(dir: &Path) -> Option<File> {
     file.ok().filter(|file| wait_for_lock(file).is_ok())
 }
 
-/// The locks of the standard library are stubs on Android, so Unix calls `flock` itself.
-#[cfg(unix)]
 fn wait_for_lock(file: &File) -> io::Result<()> {
-    Ok(rustix::io::retry_on_intr(|| flock(file, FlockOperation::LockExclusive))?)
-}
-
-#[cfg(not(unix))]
-fn wait_for_lock(file: &File) -> io::Result<()> {
-    file.lock()
+    loop {
+        match file.lock() {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            result => return result,
+        }
+    }
 }
 
 /// An exclusive lock on a file, which keeps a second store out of a directory where redb's own lock does nothing, as on Android.
@@ -51,8 +46,8 @@ impl Claim {
     /// refuses nobody.
     #[cfg(unix)]
     pub(crate) fn of(file: &File) -> io::Result<Claim> {
-        match flock(file, FlockOperation::NonBlockingLockExclusive) {
-            Err(rustix::io::Errno::WOULDBLOCK) => Err(io::ErrorKind::WouldBlock.into()),
+        match file.try_lock() {
+            Err(std::fs::TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
             _ => file.try_clone().map(Claim),
         }
     }
@@ -68,7 +63,7 @@ impl Claim {
 impl Drop for Claim {
     fn drop(&mut self) {
         // Closing the file is not enough while a child process that is being started has a copy of its descriptor.
-        let _ = flock(&self.0, FlockOperation::Unlock);
+        let _ = self.0.unlock();
     }
 }
 

@@ -30,7 +30,7 @@ async fn sighup_applies_changes_and_keeps_other_links_up() {
     a.until_links(1).await;
     assert!(!accepts(&a, PAGE).await && !accepts(&a, "Host: sync.example").await);
 
-    let more = "origins = ['https://notes.example']\nhosts = ['sync.example']\ncache-mb = 7\nfleet-secret = 'hunter2'";
+    let more = "origins = ['https://notes.example']\nhosts = ['sync.example']\ncache-mb = 7\nsketch-secret = 'hunter2'";
     a.configure(&format!("peers = ['{}', '{}']\n{more}\nquota = ['notes/* documents=1']", c.url(), b.url()));
     a.signal("HUP");
     a.until_logged(RELOADED, 1).await;

@@ -240,7 +240,7 @@ fn secrets_are_neither_printed_nor_quoted_in_errors() {
     let dir = TempDir::new().unwrap();
     for (line, is_valid) in [
         ("access-token = 'hunter2'", true),
-        ("fleet-secret = 'hunter2'", true),
+        ("sketch-secret = 'hunter2'", true),
         ("peers = ['ws://127.0.0.1:1/sync?access_token=hunter2']", true),
         ("store = 'postgres://ada:hunter2@127.0.0.1:1/notes'", true),
         ("store = 'postgres://127.0.0.1:1?password=hunter2'\nbus = 'redis://:hunter2@127.0.0.1:1'", true),

@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::ptr;
 
+use crate::value::pointer::escape_key;
 use crdt_core::internal::sorted::SortedMap;
 
 use crate::api::edit::MapMut;
@@ -139,8 +140,7 @@ impl Carried {
     }
 
     pub(crate) fn write(self, map: &mut MapMut<'_>, shape: &Shape) -> Result<(), ValueError> {
-        let path: String =
-            self.keys.iter().map(|key| format!("/{}", key.replace('~', "~0").replace('/', "~1"))).collect();
+        let path: String = self.keys.iter().map(|key| format!("/{}", escape_key(key))).collect();
         // The members of a set are stored in another order, so the path may lead elsewhere.
         if !map.find(&path).is_some_and(|written| self.new.matches(&written))
             || write_part(map, &self.keys, &self.old).is_err()

@@ -1,7 +1,7 @@
 //! [`FlatIndex`]: a [`BTree`] over sections of a single string, which finds positions without scanning it.
 
 use super::btree::BTree;
-use super::metrics::{Extent, boundary};
+use super::metrics::Extent;
 use crate::text::sequence::chunk::small;
 
 /// The longest section, in bytes.
@@ -21,7 +21,7 @@ impl FlatIndex {
         let (mut sections, mut last) = (FlatIndex::default(), 0);
         let mut rest = text;
         loop {
-            let (section, behind) = rest.split_at(boundary(rest, MAX_SECTION));
+            let (section, behind) = rest.split_at(rest.floor_char_boundary(MAX_SECTION));
             let count = Extent::of(section);
             sections.tree.add(last, count);
             if !sections.ends.is_empty() {

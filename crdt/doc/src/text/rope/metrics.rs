@@ -144,7 +144,7 @@ fn skip_chars(text: &str, mut chars: usize) -> usize {
     // Counting characters is much faster than decoding them, and `chars` bytes never hold too many.
     let mut start = 0;
     while chars > 32 && start < text.len() {
-        let end = start + boundary(&text[start..], chars);
+        let end = start + text[start..].floor_char_boundary(chars);
         chars -= text[start..end].chars().count();
         start = end;
     }
@@ -177,18 +177,13 @@ pub(in crate::text) fn byte_from_end(text: &str, chars: usize) -> usize {
     text.char_indices().rev().nth(chars - 1).map_or(0, |(byte, _)| byte)
 }
 
-/// The last character boundary that is not beyond `byte`.
-pub(in crate::text) fn boundary(text: &str, byte: usize) -> usize {
-    (0..=byte.min(text.len())).rev().find(|byte| text.is_char_boundary(*byte)).unwrap_or_default()
-}
-
 /// The longest prefix of `text` with at most `most` of a unit, in bytes. For lines, it ends just behind the `most`-th
 /// line feed.
 pub(in crate::text) fn byte_within(text: &str, unit: Unit, most: usize) -> usize {
     let (mut start, mut seen) = (0_usize, 0);
     // No character has more units than bytes, so as many bytes as units remain can be counted in bulk.
     while unit != Unit::Lines && (most - seen).min(text.len() - start) >= 16 {
-        let end = boundary(text, start.saturating_add(most - seen));
+        let end = text.floor_char_boundary(start.saturating_add(most - seen));
         seen += Extent::of(&text[start..end]).get(unit);
         start = end;
     }

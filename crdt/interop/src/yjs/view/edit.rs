@@ -32,6 +32,7 @@ use std::fmt;
 use crdt_core::ReplicaId;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_doc::Value;
+use crdt_doc::internal::escape_key;
 
 use super::super::YjsDoc;
 use super::super::block;
@@ -68,12 +69,8 @@ impl Refusal {
 
     /// Puts a key in front of the path.
     fn under(self, key: impl ToString) -> Self {
-        Refusal { path: format!("/{}{}", escape(&key.to_string()), self.path), ..self }
+        Refusal { path: format!("/{}{}", escape_key(&key.to_string()), self.path), ..self }
     }
-}
-
-fn escape(key: &str) -> String {
-    key.replace('~', "~0").replace('/', "~1")
 }
 
 /// Whether a key of the typed view only says what the shared type under it is.

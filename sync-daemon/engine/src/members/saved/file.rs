@@ -60,8 +60,7 @@ impl File {
     }
 
     fn read(&self) -> io::Result<(Content, u64)> {
-        let text = std::fs::read_to_string(&self.path)?;
-        let content = serde_json::from_str(text.trim_start_matches('\u{feff}'))?;
+        let content = serde_json::from_str(&crdt_input::read_file(&self.path)?)?;
         let modified = std::fs::metadata(&self.path)?.modified()?;
         Ok((content, modified.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64))
     }

@@ -14,22 +14,15 @@ const MAX_OPERATIONS: usize = 10_000;
 const MAX_QUOTED: usize = 40;
 
 pub(super) fn json(text: &[u8]) -> Result<Json, JsonError> {
-    let text = without_mark(text);
-    if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
-        return Err(JsonError::new(JsonErrorKind::Malformed, "the JSON is in UTF-16; convert it to UTF-8"));
-    }
-    let json = serde_json::from_slice(text).map_err(|error| match error.to_string() {
+    let text = crdt_input::decode(text)
+        .map_err(|error| JsonError::new(JsonErrorKind::Malformed, format!("invalid JSON: {error}")))?;
+    let json = serde_json::from_str(&text).map_err(|error| match error.to_string() {
         // The parser stops at 128 levels, and has no error code for that.
         reason if reason.starts_with("recursion limit exceeded") => too_deep(),
         reason => JsonError::new(JsonErrorKind::Malformed, format!("invalid JSON: {reason}")),
     })?;
-    check_long_integers(text)?;
+    check_long_integers(text.as_bytes())?;
     Ok(json)
-}
-
-/// Removes the byte order mark of UTF-8.
-pub(super) fn without_mark(text: &[u8]) -> &[u8] {
-    text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
 pub(super) fn operations(json: Json) -> Result<Patch, JsonError> {

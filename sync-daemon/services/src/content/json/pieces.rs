@@ -27,7 +27,8 @@ pub struct LongObject(Box<[u8]>);
 
 impl LongObject {
     pub(super) fn new(text: &[u8]) -> Option<Self> {
-        let text = parse::without_mark(text);
+        let decoded = crdt_input::decode(text).ok()?;
+        let text = decoded.as_bytes();
         let is_long_object = text.len() > PIECE_BYTES
             && text.trim_ascii_start().starts_with(b"{")
             && serde_json::from_slice::<IgnoredAny>(text).is_ok();

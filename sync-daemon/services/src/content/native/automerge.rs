@@ -1,9 +1,10 @@
 //! Applying saved automerge documents and changes.
 
+use crdt::Replicated;
 use crdt::automerge::AutomergeDoc;
 use crdt::codec::{DecodeError, Reader};
+use crdt::internal::SHARED_ACTOR_ID;
 use crdt::sync::Kind;
-use crdt::{ApplyError, Replicated};
 
 use super::{NativeError, REUSED_IDS, Rules};
 
@@ -13,10 +14,9 @@ const UNCOMPRESSED_CHANGE: u8 = 1;
 
 pub(super) fn apply(doc: &mut AutomergeDoc, update: &[u8], rules: &Rules) -> Result<(), NativeError> {
     let refused = |error| NativeError::new(Kind::AUTOMERGE, error);
-    let delta = doc.new_changes(update).map_err(|error| match error {
-        ApplyError::Refused(reason) if reason.contains("not numbered consecutively") => refused(REUSED_IDS),
-        error => refused(error),
-    })?;
+    let delta = doc
+        .new_changes(update)
+        .map_err(|error| refused(if error == SHARED_ACTOR_ID { REUSED_IDS } else { error }))?;
     let attributed = rules.admit(doc.authors_mut(), &delta.spans)?;
     doc.apply(&delta).map_err(refused)?;
     for (events, attribution) in attributed {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-pub(super) use sync_daemon::internal::read_text;
 use sync_daemon::{BadKeys, Grant, Keys, Rights, SeparateRights, wall_clock_ms};
 
 use crate::output::{errln, outln};
@@ -67,7 +66,7 @@ pub(crate) struct TokenArgs {
     #[arg(long)]
     metrics: bool,
     /// Lifetime of the token, such as 12h or 30d [default: never expires]
-    #[arg(long = "for", value_name = "DURATION", value_parser = super::duration)]
+    #[arg(long = "for", value_name = "DURATION", value_parser = crdt_input::duration)]
     lifetime: Option<Duration>,
     /// The user that the token belongs to (the `sub` claim)
     #[arg(long = "sub", value_name = "NAME")]
@@ -121,7 +120,8 @@ pub(super) fn own_audiences(given: &[String]) -> Vec<String> {
 
 /// Reads a key file.
 pub(super) fn read(path: &Path) -> anyhow::Result<Keys> {
-    let text = read_text(path).with_context(|| format!("cannot read the key file {}", path.display()))?;
+    let text = crdt_input::read_file(path)
+        .with_context(|| format!("cannot read the key file {}", path.display()))?;
     text.parse().with_context(|| format!("invalid key file {}", path.display()))
 }
 
@@ -129,7 +129,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Keys> {
 pub(super) async fn reload_on_change(path: PathBuf, keys: Keys) -> Infallible {
     let changed = || Some(std::fs::metadata(&path).and_then(|metadata| metadata.modified()).ok());
     // Whether the file exists and has keys in it.
-    let has_keys = || match read_text(&path) {
+    let has_keys = || match crdt_input::read_file(&path) {
         Ok(text) => !matches!(text.parse::<Keys>(), Err(BadKeys::None)),
         Err(error) => error.kind() != io::ErrorKind::NotFound,
     };

@@ -23,8 +23,8 @@ impl Draft {
         let status = command(editor, &path).status().await;
         let status = status.with_context(|| format!("cannot run the editor {editor}"))?;
         ensure!(status.success(), "the editor failed ({status}); nothing was written");
-        let mut edited =
-            std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        let saved = std::fs::read(&path).and_then(|bytes| Ok(crdt_input::decode(&bytes)?.into_owned()));
+        let mut edited = saved.with_context(|| format!("cannot read {}", path.display()))?;
         // Windows editors may convert line endings, which would count as a change to every line.
         if cfg!(windows) && !text.contains("\r\n") {
             edited = edited.replace("\r\n", "\n");

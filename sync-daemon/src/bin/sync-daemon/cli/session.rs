@@ -7,6 +7,7 @@ use anyhow::bail;
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Interest, Kind};
+use futures_util::FutureExt as _;
 use hyper::{Method, StatusCode};
 use sync_daemon::internal::command::{CommandOutcome, CommandReply};
 use sync_daemon::internal::http;
@@ -62,7 +63,8 @@ impl Session {
             reason = rejected => {
                 // A failed TLS handshake counts as unreachable, as it does for the commands that use HTTP.
                 client.without_token().request(Method::GET, "/healthz", client.timeout()).await?;
-                let hint = if reason.contains("token is required") { client.token_hint(StatusCode::UNAUTHORIZED) } else { "" };
+                let needs_token = matches!(peer.until_token_is_needed().now_or_never(), Some(Ok(())));
+                let hint = if needs_token { client.token_hint(StatusCode::UNAUTHORIZED) } else { "" };
                 bail!("cannot connect to the daemon at {}: {reason}{hint}", client.host())
             }
         };
@@ -76,11 +78,12 @@ impl Session {
         if let Err(PeerError::NotCarried { carried }) = &synced {
             // On a link, a document that the token does not allow looks like one that is not carried.
             let path = format!("/v1/doc/{}", http::encode_percent(doc.as_str()));
-            if let Ok((StatusCode::MISDIRECTED_REQUEST, reason)) =
-                client.request(Method::GET, &path, timeout).await
-                && reason.starts_with("the access token")
+            if let Ok(answer) = client.stream(Method::GET, &path).await
+                && answer.status() == StatusCode::MISDIRECTED_REQUEST
+                && let Ok(problem) = answer.problem().await
+                && problem.code == "forbidden"
             {
-                bail!("{doc}: {}; nothing was written", escape(reason.trim()));
+                bail!("{doc}: {}; nothing was written", escape(&problem.detail));
             }
             bail!(
                 "the daemon at {} does not carry {doc}, but only {}; nothing was written",

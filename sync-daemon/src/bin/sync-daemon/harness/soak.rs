@@ -50,7 +50,7 @@ Exit codes:
   3  The daemons did not converge")]
 pub(crate) struct SoakArgs {
     /// How long to run, such as 30s, 10m or 2h
-    #[arg(long = "for", value_name = "DURATION", default_value = "1m", value_parser = crate::input::duration)]
+    #[arg(long = "for", value_name = "DURATION", default_value = "1m", value_parser = crdt_input::duration)]
     time: Duration,
     /// Number of daemons, from 2 to 64
     #[arg(long, value_name = "N", default_value_t = 5)]

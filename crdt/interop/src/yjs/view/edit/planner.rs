@@ -14,7 +14,7 @@ use super::originals::Originals;
 use super::plain::{self, is_same};
 use super::stage::{Stage, Target};
 use super::text::Style;
-use super::{Reading, Refusal, Sources, escape};
+use super::{Reading, Refusal, Sources, escape_key};
 
 /// A shared type that is being written.
 pub(super) struct Site<'v, 'a> {
@@ -101,7 +101,7 @@ impl<'v, 'a> Planner<'v, 'a> {
         write: impl FnOnce(&mut Self) -> Result<R, Refusal>,
     ) -> Result<R, Refusal> {
         let (len, key) = (self.path.len(), key.to_string());
-        self.path.extend(["/", &escape(&key)]);
+        self.path.extend(["/", &escape_key(&key)]);
         let result = write(self).map_err(|refusal| refusal.under(key));
         self.path.truncate(len);
         result

@@ -99,7 +99,7 @@ pub(super) struct Settings {
     pub(super) max_per_address: usize,
     /// How long an HTTP connection stays open between requests, from 1s to 1d. Keep it above the time for which
     /// your load balancer keeps idle connections [default: 75s]
-    #[arg(long, value_name = "DURATION", value_parser = crate::input::duration, help_heading = NETWORK)]
+    #[arg(long, value_name = "DURATION", value_parser = crdt_input::duration, help_heading = NETWORK)]
     pub(super) idle_timeout: Option<Duration>,
 
     /// Directory to store documents in [default: sync-daemon in $XDG_DATA_HOME, else in $HOME/.local/share,
@@ -163,7 +163,7 @@ pub(super) struct Settings {
     pub(super) no_compression: bool,
     /// The time between pings on an idle link to another daemon, from 5s to 1h. A longer one saves bytes on a metered
     /// line. A dead line is noticed 30s later than this [default: 15s]
-    #[arg(long, value_name = "DURATION", value_parser = crate::input::duration, help_heading = REPLICATION)]
+    #[arg(long, value_name = "DURATION", value_parser = crdt_input::duration, help_heading = REPLICATION)]
     pub(super) keepalive: Option<Duration>,
     /// Replicate only documents whose names start with this prefix, such as notes/ or notes/*. Other documents are
     /// neither accepted nor relayed; any already on disk are kept until `compact --free`, but not served. Can be repeated [default:
@@ -191,7 +191,7 @@ pub(super) struct Settings {
     /// Secret shared by your daemons that lets them find differing documents with less traffic. It
     /// grants no access. Prefer the environment variable or the configuration file
     #[arg(long, value_name = "SECRET", env = "SYNC_SKETCH_SECRET", hide_env_values = true)]
-    #[arg(alias = "fleet-secret", help_heading = REPLICATION)]
+    #[arg(help_heading = REPLICATION)]
     pub(super) sketch_secret: Option<String>,
     #[command(flatten, next_help_heading = REPLICATION)]
     pub(super) credentials: CredentialArgs,
@@ -262,11 +262,11 @@ pub(super) struct Settings {
     pub(super) yjs_keep_deleted: Vec<String>,
 
     /// How long to keep serving after SIGTERM while /readyz answers 503, so that load balancers can notice
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = pause, help_heading = SHUTDOWN)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = crdt_input::duration, help_heading = SHUTDOWN)]
     pub(super) shutdown_delay: Duration,
     /// How long to wait after that for requests to finish, for peers to receive all edits, and for
     /// connections to close
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = pause, help_heading = SHUTDOWN)]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = crdt_input::duration, help_heading = SHUTDOWN)]
     pub(super) shutdown_timeout: Duration,
 }
 
@@ -282,17 +282,11 @@ fn listen_address(text: &str) -> Result<SocketAddr, String> {
     address.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:7420".to_owned())
 }
 
-/// Parses a duration, where zero needs no unit.
-pub(super) fn pause(text: &str) -> Result<Duration, String> {
-    if text == "0" { Ok(Duration::ZERO) } else { crate::input::duration(text) }
-}
-
 /// Parses a prefix and its retention period, such as `notes/=30d`.
 fn retention(text: &str) -> Result<(String, Duration), String> {
     let (names, period) = text.rsplit_once('=').ok_or("expected PREFIX=PERIOD, such as notes/=30d")?;
     let names = prefix_or_all(names)?;
-    let period =
-        if period.trim() == "forever" { Duration::MAX } else { crate::input::duration(period.trim())? };
+    let period = if period.trim() == "forever" { Duration::MAX } else { crdt_input::duration(period)? };
     Ok((names, period))
 }
 
@@ -306,7 +300,7 @@ fn expiry(text: &str) -> Result<(String, Duration), String> {
         pattern.push_str("*/");
     }
     sync_daemon::internal::check_pattern(&pattern)?;
-    Ok((pattern, crate::input::duration(period.trim())?))
+    Ok((pattern, crdt_input::duration(period)?))
 }
 
 /// Formats a prefix and its period as [`retention`] parses them.

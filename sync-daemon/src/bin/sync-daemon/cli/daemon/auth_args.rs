@@ -50,7 +50,7 @@ pub(super) struct AuthArgs {
     claims: Option<String>,
     /// Accept tokens for this long before their `nbf` and after their `exp`, such as 30s; at most 1h
     /// [default: 0s]
-    #[arg(long, value_name = "DURATION", env = "SYNC_CLOCK_LEEWAY", value_parser = leeway)]
+    #[arg(long, value_name = "DURATION", env = "SYNC_CLOCK_LEEWAY", value_parser = crdt_input::seconds_or_duration)]
     clock_leeway: Option<Duration>,
     /// Ask your backend at this URL what a client may do, given its token or cookies. Clients are refused
     /// while it does not answer
@@ -117,11 +117,6 @@ fn source(text: &str) -> anyhow::Result<Jwks> {
         return Ok(Jwks::Url(text.to_owned()));
     }
     input::expand_home(Path::new(text)).map(Jwks::File).map_err(anyhow::Error::msg)
-}
-
-/// A duration, or a number of seconds, as JWT libraries take it.
-fn leeway(text: &str) -> Result<Duration, String> {
-    text.parse().map(Duration::from_secs).or_else(|_| crate::input::duration(text))
 }
 
 /// What a client needs to get in, for the startup banner. `None` if it needs nothing.

@@ -231,8 +231,8 @@ fn access_token(settings: &Settings, values: &Values) -> anyhow::Result<Option<A
 }
 
 fn read_token(path: &Path) -> anyhow::Result<String> {
-    let text = access::read_text(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let token = text.trim_start_matches('\u{feff}').trim();
+    let text = crdt_input::read_file(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let token = text.trim();
     ensure!(!token.is_empty(), "{} is empty", path.display());
     Ok(token.to_owned())
 }

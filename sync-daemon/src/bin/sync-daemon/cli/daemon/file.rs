@@ -8,7 +8,6 @@ use crdt::internal::sorted::SortedMap;
 use toml::de::{DeTable, DeValue};
 
 use super::schema::Setting;
-use crate::cli::access::read_text;
 
 /// How similar a key must be to an unknown one to be suggested, from 0 to 1.
 const MIN_SIMILARITY: f32 = 0.6;
@@ -22,9 +21,9 @@ pub(super) struct Entry {
 
 /// Returns the entries of the file by the [key](Setting::key) of their setting.
 pub(super) fn read(path: &Path, settings: &[Setting]) -> anyhow::Result<SortedMap<String, Entry>> {
-    let text = read_text(path);
+    let text = crdt_input::read_file(path);
     let text = text.with_context(|| format!("cannot read the configuration file {}", path.display()))?;
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let line_at = |offset: usize| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
     let place = |line: usize| format!("{}, line {line}", path.display());
     let table = DeTable::parse(&text).map_err(|error| {
@@ -57,8 +56,7 @@ pub(super) fn read(path: &Path, settings: &[Setting]) -> anyhow::Result<SortedMa
 fn find<'a>(key: &str, settings: &'a [Setting]) -> anyhow::Result<&'a Setting> {
     let name = key.trim_start_matches('-').to_lowercase().replace('_', "-");
     let settings = settings.iter().filter(|setting| setting.is_in_file());
-    let is_named =
-        |it: &&Setting| name == it.key() || name == it.flag() || it.aliases().contains(&name.as_str());
+    let is_named = |it: &&Setting| name == it.key() || name == it.flag();
     if let Some(setting) = settings.clone().find(is_named) {
         return Ok(setting);
     }

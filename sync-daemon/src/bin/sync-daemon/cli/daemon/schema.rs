@@ -53,18 +53,12 @@ impl Setting {
         self.arg.get_long().unwrap_or(&self.key)
     }
 
-    /// Its earlier names, which still work as flags, keys and variables.
-    pub(super) fn aliases(&self) -> Vec<&str> {
-        self.arg.get_all_aliases().unwrap_or_default()
-    }
-
-    /// Its environment variables, in order of precedence: the one that the flag declares, and those that are
-    /// named after the key and its aliases.
+    /// Its environment variables, in order of precedence: the one that the flag declares, and the one that is
+    /// named after the key.
     pub(super) fn variables(&self) -> Vec<String> {
         let declared = self.arg.get_env().map(|name| name.to_string_lossy().into_owned());
-        let keys = [self.key()].into_iter().chain(self.aliases());
-        let derived = keys.map(|key| format!("SYNC_{}", key.replace('-', "_").to_uppercase()));
-        let mut names: Vec<String> = declared.into_iter().chain(derived).collect();
+        let derived = format!("SYNC_{}", self.key().replace('-', "_").to_uppercase());
+        let mut names: Vec<String> = declared.into_iter().chain([derived]).collect();
         names.dedup();
         names
     }

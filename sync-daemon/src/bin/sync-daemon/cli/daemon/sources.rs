@@ -166,8 +166,7 @@ impl Value {
 }
 
 fn trim(value: &OsStr) -> &OsStr {
-    let is_padding = |c: char| c.is_whitespace() || c == '\u{feff}';
-    value.to_str().map_or(value, |text| text.trim_matches(is_padding).as_ref())
+    value.to_str().map_or(value, |text| crdt_input::trim(text).as_ref())
 }
 
 /// The effective values of all settings, in the order of `--help`.

@@ -42,7 +42,7 @@ fn rule(text: &str) -> Result<(String, Duration), String> {
     let (names, interval) = text.rsplit_once('=').ok_or("expected PREFIX=INTERVAL, such as notes/=1h")?;
     let interval = match interval.trim().to_ascii_lowercase().as_str() {
         "never" => Duration::MAX,
-        interval => crate::input::duration(interval)?,
+        interval => crdt_input::duration(interval)?,
     };
     if interval.is_zero() {
         return Err("the interval must be longer than zero; `never` exempts a prefix".to_owned());

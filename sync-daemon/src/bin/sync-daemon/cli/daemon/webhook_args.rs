@@ -9,7 +9,7 @@ use sync_daemon::PeerOptions;
 use sync_daemon::versions::View;
 use sync_daemon::webhook::{BadWebhook, Secret, Webhook};
 
-use super::args::{pause, prefix};
+use super::args::prefix;
 
 /// The default of the maximum delay, as a multiple of the debounce time.
 const MAX_DELAY_FACTOR: u32 = 10;
@@ -39,10 +39,10 @@ pub(super) struct WebhookArgs {
     #[arg(long)]
     webhook_rich: bool,
     /// Report a document once it has not changed for this long
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = pause)]
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = crdt_input::duration)]
     webhook_debounce: Duration,
     /// Report a document that keeps changing after this long [default: ten times --webhook-debounce]
-    #[arg(long, value_name = "DURATION", value_parser = pause)]
+    #[arg(long, value_name = "DURATION", value_parser = crdt_input::duration)]
     webhook_max_delay: Option<Duration>,
     /// Send a new webhook only the changes from now on [default: first report all existing documents]
     #[arg(long)]
@@ -82,8 +82,8 @@ fn prefix_or_pattern(text: &str) -> Result<String, String> {
 
 /// Reads one secret from each line that is not empty or a comment.
 fn read_secrets(path: &Path) -> anyhow::Result<Vec<Secret>> {
-    let text = sync_daemon::internal::read_text(path)?.replace("\r\n", "\n");
-    let lines = (1..).zip(text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim));
+    let text = crdt_input::read_file(path)?.replace("\r\n", "\n");
+    let lines = (1..).zip(text.split(['\n', '\r']).map(str::trim));
     let secrets = lines
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
         .map(|(number, line)| secret(line).with_context(|| format!("line {number}")))

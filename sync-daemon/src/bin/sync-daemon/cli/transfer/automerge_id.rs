@@ -1,6 +1,5 @@
 //! The document ids of automerge-repo: bytes in base58check, which its clients verify before they open one.
 
-use ring::digest::{SHA256, digest};
 use uuid::Uuid;
 
 /// What turns an id into an Automerge URL, which is the name of its document.
@@ -9,8 +8,7 @@ pub(super) const SCHEME: &str = "automerge:";
 const DERIVED: Uuid = Uuid::from_u128(0x9d4c_1a7e_52b3_4e08_b6f1_3c85_d027_6a94);
 
 pub(super) fn is_valid(id: &str) -> bool {
-    let bytes = bs58::decode(id).into_vec().unwrap_or_default();
-    bytes.split_last_chunk().is_some_and(|(payload, sum)| !payload.is_empty() && checksum(payload) == *sum)
+    bs58::decode(id).with_check(None).into_vec().is_ok_and(|payload| !payload.is_empty())
 }
 
 /// The URL for a text that automerge-repo accepts as an id: a URL, a bare id, or the UUID of its early releases.
@@ -31,11 +29,5 @@ pub(super) fn derive(name: &str, first_change: &[u8; 32]) -> String {
 }
 
 fn url(id: Uuid) -> String {
-    let bytes = [&id.as_bytes()[..], &checksum(id.as_bytes())].concat();
-    format!("{SCHEME}{}", bs58::encode(bytes).into_string())
-}
-
-fn checksum(payload: &[u8]) -> [u8; 4] {
-    let hash = digest(&SHA256, digest(&SHA256, payload).as_ref());
-    hash.as_ref().first_chunk().copied().unwrap_or_default()
+    format!("{SCHEME}{}", bs58::encode(id.as_bytes()).with_check().into_string())
 }

@@ -9,7 +9,7 @@ const ONE_VALUE: &str = "a file must hold one value, so select one column of one
 
 /// The value in the text of a file, and the name of its encoding.
 pub(super) fn decode(text: &str) -> anyhow::Result<(Vec<u8>, &'static str)> {
-    let value = unwrap(rows(text.trim_start_matches('\u{feff}'))?)?;
+    let value = unwrap(rows(text)?)?;
     let marked = ["\\\\x", "\\x", "0x"].iter().find_map(|mark| value.strip_prefix(mark));
     if marked.is_some() || value.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         let bytes = HEXLOWER_PERMISSIVE.decode(marked.unwrap_or(&value).as_bytes());
@@ -136,7 +136,7 @@ mod tests {
             format!("-[ RECORD 1 ]---\nencode | {first}+\n       | {last}\n"),
         ];
         for text in layouts {
-            let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+            let windows = text.replace('\n', "\r\n");
             for text in [text, windows] {
                 assert!(is_text(&text));
                 assert_eq!(decode(&text).expect(&text).0, value(), "{text}");

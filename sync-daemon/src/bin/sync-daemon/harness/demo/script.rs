@@ -73,7 +73,7 @@ fn step(command: &str, nodes: usize) -> anyhow::Result<Step> {
         Ok(number.with_context(|| format!("{word:?} is not a node: expected n1 to n{nodes}"))? - 1)
     };
     let count = |word: &str| word.parse::<usize>().with_context(|| format!("{word:?} is not a number"));
-    let duration = |word: &str| crate::input::duration(word).map_err(Error::msg);
+    let duration = |word: &str| crdt_input::duration(word).map_err(Error::msg);
     let words: Vec<&str> = command.split_whitespace().collect();
     Ok(match words[..] {
         ["write", who, n] => Step::Write { node: node(who)?, count: count(n)? },

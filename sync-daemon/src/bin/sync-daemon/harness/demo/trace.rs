@@ -35,8 +35,7 @@ pub(crate) fn make(args: &MakeArgs) -> anyhow::Result<u8> {
     let mut now = String::new();
     let mut txns = Vec::new();
     for path in &args.revisions {
-        let next =
-            std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let next = crdt_input::read_file(path).with_context(|| format!("cannot read {}", path.display()))?;
         type_over(&now, &next, &mut txns);
         now = next;
     }

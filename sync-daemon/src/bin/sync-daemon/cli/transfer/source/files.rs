@@ -177,7 +177,7 @@ fn read_name(path: &Path, relative: &Path, format: Format) -> anyhow::Result<Nam
 
 fn read_text(path: &Path) -> anyhow::Result<String> {
     check_file(path)?;
-    Ok(sync_daemon::internal::read_text(path)?)
+    Ok(crdt_input::read_file(path)?)
 }
 
 /// The path with slashes, and without the extensions that are known.
