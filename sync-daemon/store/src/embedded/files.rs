@@ -159,7 +159,8 @@ fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Erro
         );
     }
     if let Some(format) = latest.filter(|format| tables::is_unreleased(*format)) {
-        return Err(super::verify::VerifyError::Unreleased(format).into());
+        let remedy = "start release 0.6.0 on it once, which upgrades it";
+        return Err(format!("no release has written its format {format}; {remedy}").into());
     }
     check_kinds(dir, options, Commit::Latest)?;
     let damage = match latest {
