@@ -1,6 +1,6 @@
 //! A random session of three replicas, and its transcript: all bytes, values, patches and conflicts that they produce.
 //!
-//! It uses only the public API, so `.ci/compatibility` can also build it against a release.
+//! It uses only the public API, so `crdt/unit-tests/transcript.rs` can also run it.
 
 use std::fmt::Debug;
 use std::sync::mpsc::{Receiver, channel};
