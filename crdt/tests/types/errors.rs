@@ -53,7 +53,7 @@ fn every_error_says_what_became_of_the_state() {
         .chain([ReceiveError::Full(3), ReceiveError::Invalid].iter().map(ToString::to_string))
         .chain([stock.update(0, |stock, cx| stock.take(1, cx)).unwrap_err().to_string()])
         .collect();
-    assert_eq!(said.len(), 32);
+    assert_eq!(said.len(), 33);
     for said in said {
         let state = ["unchanged", "as it was", "nothing was", "not taken", "none was made"];
         assert_eq!(state.iter().filter(|state| said.contains(*state)).count(), 1, "{said}");

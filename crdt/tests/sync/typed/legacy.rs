@@ -258,14 +258,7 @@ fn a_variant_gains_a_field_once_the_type_is_described() {
 
 #[test]
 fn an_app_that_skips_a_whole_edit_for_its_variant_writes_but_does_not_remove() {
-    let mut doc = released(2);
-    doc.update(2_000_000_000_000, |book: &mut Book<Recipe, Appended>, cx| {
-        Appended::banned(&mut book.status, cx);
-        book.title.set("Banned".into(), cx);
-        book.recipes.update("soup".into(), cx, |it, cx| it.stars.add(1, cx));
-    })
-    .unwrap();
-    doc.set_author(id(3));
+    let mut doc = opened(include_bytes!("../../released/typed-without-headers/banned.bin"), 3);
     let removal = doc.update(0, |book: &mut Book, cx| book.recipes.remove("soup", cx));
     assert!(matches!(removal, Err(TypeError::Undecodable { .. })));
     doc.update(2_000_000_000_000 - 1_000, set_title::<Status>).unwrap();
