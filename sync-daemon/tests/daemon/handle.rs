@@ -121,7 +121,7 @@ async fn a_mistyped_pattern_fails_to_open() {
 #[tokio::test]
 async fn content_of_another_type_is_an_error_until_it_is_mended() {
     let board = open(config(None)).await;
-    board.edit(|doc, now| doc.transact(now, |tx| tx.list("cards").push(7))).await.unwrap();
+    board.edit(|doc, now| doc.transact(now, |tx| tx.put("title", 7))).await.unwrap();
     assert!(matches!(board.get(), Err(HandleError::Value(_))));
     board.undo().await.unwrap();
     assert!(board.get().is_ok());
