@@ -140,7 +140,7 @@ impl Documents {
     }
 
     /// Prepares to rebase local edits that can no longer be merged, because the other peers have
-    /// garbage-collected the history that the edits depend on ([`Event::Refused`](crate::event::Event::Refused)).
+    /// garbage-collected the history that the edits depend on ([`Event::Refused`]).
     ///
     /// Returns the local edits, for review, together with the other peer's snapshot of the document. Returns
     /// `None` if no peer has sent such a snapshot since this peer started, or if the snapshot did not fit in
@@ -185,7 +185,7 @@ impl Documents {
         found.await?
     }
 
-    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`](crate::event::Event::Deleted)).
+    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
     ///
     /// Concurrent edits are deleted too, and the name stays taken until it is [reused](Self::reuse_name).
     /// Returns the version to pass to
@@ -249,7 +249,7 @@ impl Documents {
     /// Subscribes an app to more documents. A daemon's interest is fixed while it runs.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`](crdt::sync::OpenError::NotCarried) on a daemon that does not already carry all of these
+    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`] on a daemon that does not already carry all of these
     /// documents; [`PeerError::TooManyInterests`] if the limit on names and prefixes was reached, in which
     /// case only some were added.
     pub async fn subscribe(&self, interest: Interest) -> Result<(), PeerError> {

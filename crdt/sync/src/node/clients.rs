@@ -43,7 +43,7 @@ impl<D: Document> Node<D> {
     /// };
     /// while carry(&mut daemon, &mut app) | carry(&mut app, &mut daemon) {}
     /// assert!(app.doc(&"menu".parse()?).is_some() && app.doc(&"wages".parse()?).is_none());
-    /// assert!(app.peer_takes(link).is_some_and(|taken| !taken.includes(&"menu".parse().unwrap())));
+    /// assert!(app.peer_writable(link).is_some_and(|docs| !docs.includes(&"menu".parse().unwrap())));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn limit(&mut self, link: LinkId, access: Access) {

@@ -46,7 +46,7 @@ impl Documents {
     /// Lists the dropped copies of the documents whose names start with `prefix`, in the order of the names.
     ///
     /// If another peer deletes a document without having seen all the edits that this daemon has, the daemon keeps
-    /// its copy. That stays until it is discarded, or until its [retention period](crate::PeerOptions::retention) ends.
+    /// its copy. That stays until it is discarded, or until its retention period ends.
     /// An app keeps its unsent work in the same way, but only discarding removes that.
     ///
     /// # Errors

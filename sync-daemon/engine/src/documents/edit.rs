@@ -51,7 +51,7 @@ impl Documents {
     ///
     /// # Errors
     /// [`PeerError::Edit`] if an indivisible part of the edit, such as one value, is larger than
-    /// [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
+    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
     /// a panic in `edit` keeps what was written before it.
     pub async fn transact<R: Send + 'static>(
         &self,
@@ -106,7 +106,7 @@ impl Documents {
     /// document's subscribers are called after `edit` has returned, and only if the edit is accepted.
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes, or if
+    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`] bytes, or if
     /// `edit` replaces the document with another one, such as a backup. See [`PeerError`] for the other
     /// errors. The document is unchanged, except that a panic in `edit` keeps what was written before it.
     pub async fn edit<R: Send + 'static>(
@@ -181,7 +181,7 @@ impl Documents {
     ///
     /// # Errors
     /// [`PeerError::Edit`] if the new part of the delta cannot be split into steps of at most
-    /// [`MAX_TRANSFER`](crdt::sync::MAX_TRANSFER) bytes. See [`PeerError`] for the other errors. The document is unchanged.
+    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
         let doc = &self.find(doc).await?;
         self.check_writable(doc)?;
