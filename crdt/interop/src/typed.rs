@@ -13,7 +13,7 @@
 // name.rs      the names that documents record for their types
 // log/         the replicated state: entries, their causal delivery and their encoding
 // payload.rs   the header by which a payload tells which version of a type wrote it
-// marks.rs     the same for payloads without a header, in a form that earlier releases pass on
+// marks.rs     the same for stored payloads without a header
 // schemas.rs   the versions of a type that a log describes, and how the reader relates to each
 // decoder.rs   decodes the entries as one version of a type, and skips what that does not know
 // edit.rs      edits, and when they write a snapshot

@@ -447,7 +447,7 @@ impl Replicated for YjsDoc {
     }
 
     /// Steps through the insertions first, then through the deletions. A step can split a transaction, so a
-    /// `sync::Node` uses steps only for a delta that an older peer cannot accept at once.
+    /// `sync::Node` uses steps only for a delta that exceeds the largest transfer.
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
         let (mut until, mut left) = (since.meet(&self.version), events.max(1));
         let spans: Vec<Span> = self.version.since(since).collect();

@@ -33,7 +33,7 @@ impl<T: Content> OpenOptions<T> {
         self.shape_as_is(shape.declared())
     }
 
-    /// Sets the shape without declaring it, for a document that releases before 0.4.0 have to read.
+    /// Sets the shape without declaring it, so that the document gets neither moves nor a trash from it.
     #[must_use]
     pub fn shape_as_is(self, shape: Shape) -> Self {
         OpenOptions { shape, ..self }

@@ -65,7 +65,6 @@ shown! {
         map.serialize_entry("authors", &change.authors)?;
         map.serialize_entry("patches", &change.patches)?;
         map.serialize_entry("conflicts", &change.conflicts)?;
-        // A change without moves keeps the form that earlier releases give it.
         if !change.moves.is_empty() {
             map.serialize_entry("moves", &change.moves)?;
         }
@@ -95,7 +94,6 @@ shown! {
         map.serialize_entry("winner", &conflict.winner)?;
         map.serialize_entry("losers", &conflict.losers)?;
         map.serialize_entry("tie", &conflict.is_tie())?;
-        // Any other conflict keeps the form that earlier releases give it.
         if let Some(entry) = &conflict.trashed {
             map.serialize_entry("trashed", &hex(&entry.to_bytes()))?;
         }

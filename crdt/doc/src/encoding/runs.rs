@@ -6,7 +6,7 @@
 //!
 //! `head` is the ordinary body up to its state, with any sections in front of it. `children` has [runs of
 //! elements](crate::state::nodes::Table::save_with_runs) with their values in a column. The receiver restores the ordinary
-//! body at once, so that stores and older peers never see this form.
+//! body at once, so that stores and peers without runs never see this form.
 
 use crdt_core::authors::section;
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};

@@ -25,7 +25,7 @@ pub enum Space {
     Bases = 9,
     /// The last states of deleted documents that had edits which the deleter had not seen.
     Dropped = 10,
-    /// The members as release 0.5.0 keeps them. They move into the table of members.
+    /// The members as release 0.5.0 kept them. They move into the table of members.
     Members = 11,
     /// The table of members, in a shared store.
     MemberTable = 12,

@@ -56,7 +56,7 @@ pub(super) fn write(
             Err(error) if is_patch && !options.is_typed() => error,
             result => return result,
         };
-        // The patch may be written for the rich view of 0.3.0.
+        // The patch may address an element of Yjs 14 by its `delta` instead of its `content`.
         let Some(reading) = reading.with_deltas() else { return Err(error) };
         attempt(&reading).map_err(|other| error.or_later(other))
     };
