@@ -14,7 +14,7 @@ use sync_daemon_store::storage::policy::Policy;
 /// ```
 /// let mut options = sync_daemon::PeerOptions::default();
 /// options.yjs_keep_deleted.push("yjs/history/".into());
-/// options.retention.insert("notes/".into(), std::time::Duration::from_secs(30 * 86_400));
+/// options.retention.insert("notes/".into(), std::time::Duration::from_hours(30 * 24));
 /// ```
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]

@@ -89,7 +89,7 @@ fn decode(text: &str) -> String {
 pub(super) fn host(text: &str) -> Result<(String, Option<u16>), BadUrl> {
     let text = text.trim();
     let (name, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((name, rest)) => (name, rest.strip_prefix(':').unwrap_or(rest)),
+        Some((name, rest)) => (name, rest.trim_prefix(':')),
         None => text.split_once(':').unwrap_or((text, "")),
     };
     Ok((decode(name), (!port.is_empty()).then(|| self::port(port)).transpose()?))

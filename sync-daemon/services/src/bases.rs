@@ -31,10 +31,10 @@ pub use base::{Base, tag_of};
 use recent::Recent;
 
 /// How long a base lasts at least.
-const LIFETIME: Duration = Duration::from_secs(60 * 60);
+const LIFETIME: Duration = Duration::from_hours(1);
 /// How many bytes of bases one subject may store within [`LIFETIME`].
 const MAX_STORED_BYTES: usize = 512 << 20;
-const SWEEP_INTERVAL: Duration = Duration::from_secs(5 * 60);
+const SWEEP_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Why a base was not stored.
 #[derive(Debug, Error)]

@@ -70,8 +70,8 @@ pub use sharing::SharingChange;
 pub use ticket::{BadTicket, Ticket};
 
 /// How long a ticket is valid by default, and at most.
-pub const TICKET_LIFETIME: Duration = Duration::from_secs(600);
-const MAX_TICKET_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
+pub const TICKET_LIFETIME: Duration = Duration::from_mins(10);
+const MAX_TICKET_LIFETIME: Duration = Duration::from_hours(7 * 24);
 
 /// How a daemon and its paired devices reach each other. More options may be added, so start from the default.
 ///

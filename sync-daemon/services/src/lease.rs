@@ -18,7 +18,7 @@ pub use sync_daemon_store::lease::Lease;
 /// How long a lease lasts unless the request says otherwise.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(30);
 /// The longest time that one request can ask for.
-pub const MAX_TTL: Duration = Duration::from_secs(24 * 3600);
+pub const MAX_TTL: Duration = Duration::from_hours(24);
 /// The maximum length of a holder, in bytes.
 pub const MAX_HOLDER_BYTES: usize = 256;
 

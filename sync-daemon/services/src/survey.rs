@@ -17,7 +17,7 @@ use crate::devices::Devices;
 const SURVEY: Topic<Question, Result<Value, Unanswered>> = Topic::new("survey");
 const MAX_HOPS: usize = 64;
 /// The command decides how long it waits. This only ends the questions that it has given up on.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(300);
+const GIVE_UP_AFTER: Duration = Duration::from_mins(5);
 
 /// What a daemon is asked for.
 #[derive(Serialize, Deserialize)]

@@ -52,7 +52,7 @@ pub const MAX_BEFORE_RESTORE: usize = 20;
 ///
 /// ```
 /// let mut options = sync_daemon::PeerOptions::default();
-/// options.versions.intervals.insert("notes/".into(), std::time::Duration::from_secs(3600));
+/// options.versions.intervals.insert("notes/".into(), std::time::Duration::from_hours(1));
 /// options.versions.keep = 48;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use crate::wire::Haste;
 use crate::wire::throttle::Pace;
 use crate::wire::watch::Duty;
 
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 const DUTIES: [Duty; 3] = [Duty::Usual, Duty::Watched, Duty::Spare];
 
 /// One side of a link. Its task ends with the link.

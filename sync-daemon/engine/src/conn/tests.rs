@@ -290,7 +290,7 @@ async fn a_message_that_is_begun_must_be_finished() {
         far.write_all(&[0x89, 0x80, 0, 0, 0, 0]).await.unwrap();
         tokio::time::sleep(Duration::from_secs(20)).await;
     }
-    assert!(started.elapsed() > Duration::from_secs(300));
+    assert!(started.elapsed() > Duration::from_mins(5));
 
     far.write_all(&frame(0x02, &[1; 40_000])).await.unwrap();
     let begun = Instant::now();

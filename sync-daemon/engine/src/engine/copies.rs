@@ -20,7 +20,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 /// The time between beacons while a daemon with this store id is known.
 const WHILE_KNOWN: Duration = Duration::from_secs(3);
 /// The least time between the beacons of the whole network otherwise. These find a copy after a partition elsewhere has healed.
-const OTHERWISE: Duration = Duration::from_secs(600);
+const OTHERWISE: Duration = Duration::from_mins(10);
 /// Broadcasts are about a document. A beacon names this one under a prefix, and it is never created.
 const NAME: &str = ".beacon";
 /// Under how many prefixes a beacon is sent.

@@ -7,7 +7,7 @@ use crdt::internal::sorted::SortedMap;
 use tokio::time::Instant;
 
 /// How long a name stays listed after its last refusal.
-const LISTED_FOR: Duration = Duration::from_secs(600);
+const LISTED_FOR: Duration = Duration::from_mins(10);
 /// How many names are listed.
 const MAX_LISTED: usize = 100;
 

@@ -71,11 +71,11 @@ async fn an_open_question_holds_up_no_other_and_ends_with_its_link() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_link_stays_up_on_few_bytes() {
-    for (keepalive, bytes_per_hour) in [(None, 3_000), (Some(Duration::from_secs(300)), 800)] {
+    for (keepalive, bytes_per_hour) in [(None, 3_000), (Some(Duration::from_mins(5)), 800)] {
         let (site, _hub, neighbour) = pair(Settings { keepalive, ..daemon() }).await;
         tokio::time::sleep(Duration::from_secs(10)).await;
         let before = bytes_of(&site).await;
-        tokio::time::sleep(Duration::from_secs(3 * 3600)).await;
+        tokio::time::sleep(Duration::from_hours(3)).await;
         let used = bytes_of(&site).await - before;
         assert!(used < 3 * bytes_per_hour, "{used} bytes with {keepalive:?}");
         assert!(neighbour.ask(ECHO, &String::new()).await.is_ok());

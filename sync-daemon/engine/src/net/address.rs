@@ -134,7 +134,7 @@ impl Target {
     /// What a proxy puts before the paths of the daemon's routes, without a trailing slash.
     fn prefix(&self) -> &str {
         let path = self.path.trim_end_matches('/');
-        path.strip_suffix(ENDPOINT).unwrap_or(path)
+        path.trim_suffix(ENDPOINT)
     }
 
     /// Whether the daemon's routes are below a path, as behind a proxy.

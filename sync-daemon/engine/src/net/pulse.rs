@@ -16,7 +16,7 @@ pub const LATE_SIGN_WITHIN: Duration = Duration::from_secs(15);
 /// How long it may be silent after that. On a narrow line, TCP's retransmissions leave long gaps.
 pub const NEXT_SIGN_WITHIN: Duration = Duration::from_secs(45);
 /// How long a handshake may take in all, so that a trickle cannot keep an unproved connection open.
-pub const HANDSHAKE_WITHIN: Duration = Duration::from_secs(120);
+pub const HANDSHAKE_WITHIN: Duration = Duration::from_mins(2);
 
 /// When the streams that it watches last got anywhere. Clones share that.
 #[derive(Clone, Debug, Default)]

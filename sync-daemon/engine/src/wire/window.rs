@@ -288,7 +288,7 @@ mod tests {
         let mut answers = VecDeque::new();
         let mut queue = Duration::ZERO;
         loop {
-            while window.pace() == Pace::Anything && *now - began < Duration::from_secs(120) {
+            while window.pace() == Pace::Anything && *now - began < Duration::from_mins(2) {
                 let bytes = window.fragment_bytes();
                 free_at = free_at.max(*now) + Duration::from_secs_f64(bytes as f64 / rate);
                 queue = free_at - *now;
@@ -351,7 +351,7 @@ mod tests {
             let mut free_at = [now; 2];
             // What each side has sent.
             let mut lines = [VecDeque::new(), VecDeque::new()];
-            while now - began < Duration::from_secs(600) {
+            while now - began < Duration::from_mins(10) {
                 for (side, window) in windows.iter_mut().enumerate() {
                     while window.pace() == Pace::Anything {
                         let bytes = window.fragment_bytes();

@@ -24,7 +24,7 @@ const ENDED: [&str; 4] = ["SY002", "42883", "42P01", "42703"];
 /// The SQLSTATE of a commit whose predecessors are missing.
 const LOST_COMMITS: &str = "SY003";
 /// The database forgets a writer after 30 days.
-const BATCH_COUNTS_FOR: Duration = Duration::from_secs(29 * 24 * 3600);
+const BATCH_COUNTS_FOR: Duration = Duration::from_hours(29 * 24);
 
 #[derive(Debug)]
 pub(crate) struct Epoch {

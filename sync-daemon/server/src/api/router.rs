@@ -32,7 +32,7 @@ use crate::services::READ_ONLY;
 use crate::upgrade;
 
 /// How long a browser may cache the answer to a preflight request.
-const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(600);
+const PREFLIGHT_MAX_AGE: Duration = Duration::from_mins(10);
 /// The response headers that the scripts of allowed origins may read, besides those that CORS always exposes.
 const EXPOSED_HEADERS: [&str; 9] = [
     "retry-after",

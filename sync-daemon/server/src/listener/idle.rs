@@ -13,7 +13,7 @@ use sync_daemon_store::error::StartError;
 /// Above the 60 seconds for which common load balancers keep an idle connection.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(75);
 /// The timeouts that can be set. The `Keep-Alive` header counts whole seconds.
-const TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(86_400);
+const TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(24);
 /// The timeout while connections are scarce, so that idle ones do not keep clients out.
 const SCARCE_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -19,7 +19,7 @@ use crate::versions::VersionError;
 /// How often reservations expire and new owners are saved.
 pub(super) const TICK: Duration = Duration::from_secs(1);
 /// The time between two recounts, unless a write is refused for its size.
-pub(super) const INTERVAL: Duration = Duration::from_secs(600);
+pub(super) const INTERVAL: Duration = Duration::from_mins(10);
 /// After a recount, the next one waits at least this many times as long as it took.
 const REST: u32 = 50;
 /// How many documents are read from the index at once.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::SeparateRights;
 
 /// The longest [clock leeway](AuthOptions::clock_leeway).
-pub(super) const MAX_LEEWAY: Duration = Duration::from_secs(3_600);
+pub(super) const MAX_LEEWAY: Duration = Duration::from_hours(1);
 
 /// Settings for authentication besides `PeerConfig::keys`, with which they can be combined.
 ///

@@ -33,7 +33,7 @@ impl FromStr for Pattern {
         let example = pattern.fill(|_| "x");
         if example.contains('}') {
             return Err(BRACES.to_owned());
-        } else if !is_valid(&example) || example.strip_suffix('*').unwrap_or(&example).contains('*') {
+        } else if !is_valid(&example) || example.trim_suffix('*').contains('*') {
             return Err("expected a document name, or a prefix followed by *".to_owned());
         }
         for (at, (claim, after)) in

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 const HASH_BYTES: usize = 12;
 /// How long after its snapshot was taken a base serves further reads. Stored records last this much longer than a
 /// base has to, so they are never written again.
-pub(super) const FRESH: Duration = Duration::from_secs(30 * 60);
+pub(super) const FRESH: Duration = Duration::from_mins(30);
 /// A delta may have this many bytes, or an eighth of its snapshot if that is more. Then a new snapshot is taken.
 const SMALL_DELTA_BYTES: usize = 4 << 10;
 

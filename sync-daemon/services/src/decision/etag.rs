@@ -26,7 +26,7 @@ impl ETag {
 
     /// Parses a tag, and removes what compressing proxies add: nginx's `W/` and Apache's `-gzip`. Quotes are optional.
     pub fn parse(text: &str) -> Self {
-        let tag = text.strip_prefix("W/").unwrap_or(text).trim_matches('"');
+        let tag = text.trim_prefix("W/").trim_matches('"');
         ETag(tag.split('-').next().unwrap_or_default().to_owned())
     }
 

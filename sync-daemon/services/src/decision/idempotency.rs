@@ -30,8 +30,8 @@ const LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How many bytes of records are kept in memory if they cannot be stored.
 const MAX_UNSTORED_BYTES: usize = 16 << 20;
 /// When expired records are first removed from the store, how often after that, and how many are read at a time.
-const FIRST_SWEEP: Duration = Duration::from_secs(5 * 60);
-const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
+const FIRST_SWEEP: Duration = Duration::from_mins(5);
+const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 const SWEEP_PAGE: usize = 1024;
 
 /// The first half of a SHA-256 hash.

@@ -11,7 +11,7 @@ use super::report::Report;
 const MAX_REPORT_BYTES: usize = 384 << 10;
 const MAX_REPORTS: usize = 1000;
 /// How long the last report of a daemon is kept.
-const FORGET_AFTER: Duration = Duration::from_secs(3600);
+const FORGET_AFTER: Duration = Duration::from_hours(1);
 
 /// By replica id.
 #[derive(Debug, Default)]

@@ -28,7 +28,7 @@ const PAGE: usize = 1000;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// Expired versions are searched this many times in the shortest retention period, but at least hourly.
 const SEARCHES_PER_PERIOD: u32 = 16;
-const MAX_PAUSE: Duration = Duration::from_secs(3600);
+const MAX_PAUSE: Duration = Duration::from_hours(1);
 /// After a search, the next one waits at least this many times as long as it took.
 const REST: u32 = 20;
 

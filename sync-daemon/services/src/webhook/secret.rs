@@ -39,7 +39,7 @@ impl FromStr for Secret {
     /// Like the scheme's own libraries, this also accepts a secret without the prefix or the padding.
     fn from_str(text: &str) -> Result<Self, BadWebhook> {
         let text = text.trim();
-        let base64 = text.strip_prefix("whsec_").unwrap_or(text).trim_end_matches('=');
+        let base64 = text.trim_prefix("whsec_").trim_end_matches('=');
         let key = BASE64_NOPAD.decode(base64.as_bytes()).ok().filter(|key| key.len() >= MIN_KEY_BYTES);
         let key = key.ok_or(BadWebhook("expected whsec_ followed by at least 24 random bytes in base64"))?;
         Ok(Secret(hmac::Key::new(hmac::HMAC_SHA256, &key)))

@@ -46,7 +46,7 @@ pub(crate) fn hide_passwords(message: &str) -> String {
 
 /// Parses a prefix of document names, which may end in `*` as it does in a token.
 pub(crate) fn prefix(text: &str) -> Result<String, Infallible> {
-    Ok(text.strip_suffix('*').unwrap_or(text).to_owned())
+    Ok(text.trim_suffix('*').to_owned())
 }
 
 fn relax(command: Command) -> Command {

@@ -36,7 +36,7 @@ const FREE_ONE_IN: u64 = 3;
 /// about to go, and then remove them a second time.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// After a failure, the next unasked attempt waits this long, or until a quarter more is free.
-const RETRY_AFTER: Duration = Duration::from_secs(600);
+const RETRY_AFTER: Duration = Duration::from_mins(10);
 
 /// The size of a store before and after its free space was given back to the file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

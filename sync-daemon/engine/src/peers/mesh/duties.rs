@@ -11,7 +11,7 @@ use crate::neighbours::Neighbour;
 use crate::wire::watch::Duty;
 
 /// For how long the links to a member are watched after a quiet one was cut.
-const WATCHED_FOR: Duration = Duration::from_secs(6 * 3600);
+const WATCHED_FOR: Duration = Duration::from_hours(6);
 
 #[derive(Debug, Default)]
 pub(super) struct Duties {

@@ -35,7 +35,7 @@ const TESTS_TO_JUDGE: u8 = 3;
 /// A line that carries more bytes a second than this, about 1 Mbit/s, is not slow.
 const SLOW_RATE: f64 = (128 << 10) as f64;
 /// For how long a line counts as slow after it was last found full. The time without a link does not count.
-const SLOW_FOR: Duration = Duration::from_secs(3600);
+const SLOW_FOR: Duration = Duration::from_hours(1);
 /// The longest pause in the exchange of a backlog, as a time and a number of round trips.
 const PAUSE_IN_BACKLOG: (Duration, u32) = (Duration::from_millis(500), 3);
 /// The exchange goes on while the link carries this many bytes within such a time, but it holds up other links only so long.
@@ -44,7 +44,7 @@ const UNTRIED_AT_MOST: Duration = Duration::from_secs(30);
 /// A first sync is large from this size on, for as long as it has this rate in bytes a second, and at most for this time.
 const LARGE_SYNC_BYTES: u64 = 256 << 10;
 const LARGE_SYNC_RATE: u64 = 32 << 10;
-const LARGE_SYNC_AT_MOST: Duration = Duration::from_secs(600);
+const LARGE_SYNC_AT_MOST: Duration = Duration::from_mins(10);
 /// It pauses whenever the disk of either side falls behind.
 const PAUSE_IN_LARGE_SYNC: Duration = Duration::from_secs(3);
 

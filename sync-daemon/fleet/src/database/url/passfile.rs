@@ -27,7 +27,7 @@ fn read(file: &Path) -> io::Result<Vec<u8>> {
 
 /// A field that is `*` matches anything. A comment matches nothing, because no host starts with `#`.
 fn password(line: &[u8], login: [&str; 4]) -> Option<Vec<u8>> {
-    let mut rest = line.strip_suffix(b"\r").unwrap_or(line);
+    let mut rest = line.trim_suffix(b"\r");
     for wanted in login {
         let (text, after) = field(rest);
         if text != wanted.as_bytes() && !rest.starts_with(b"*:") {

@@ -13,7 +13,7 @@ use crate::output::escape;
 
 const DEFAULT_ADDRESS: &str = "127.0.0.1:7420";
 /// Longer timeouts are cut to this, so that adding them to a time cannot overflow.
-const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
+const MAX_TIMEOUT: Duration = Duration::from_hours(365 * 24);
 /// How much of an error response is shown, in characters.
 const MAX_REASON_CHARS: usize = 2000;
 

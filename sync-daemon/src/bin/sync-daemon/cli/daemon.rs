@@ -161,10 +161,7 @@ fn banner(config: &Config, url: &str) -> Vec<String> {
     lines.extend([
         format!("  try         sync-daemon put --to {url}{token} {example} title=hello"),
         format!("              sync-daemon status --to {url}{token}"),
-        format!(
-            "  web UI      {}/{fragment}",
-            url.strip_suffix("/sync").unwrap_or(url).replacen("ws", "http", 1)
-        ),
+        format!("  web UI      {}/{fragment}", url.trim_suffix("/sync").replacen("ws", "http", 1)),
         format!("  access      {access}"),
     ]);
     lines

@@ -26,7 +26,7 @@ use describe::{describe_grant, note_ended, note_single_documents, show_open_step
 const TICKETS: &str = "/v1/tickets";
 const ROUTE: &str = "/v1/devices";
 /// The least time for the daemon to try all addresses of a ticket.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
+const JOIN_TIMEOUT: Duration = Duration::from_mins(2);
 const MAX_INPUT: u64 = 64 << 10;
 
 #[derive(Debug, Subcommand)]

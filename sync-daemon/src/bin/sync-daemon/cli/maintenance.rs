@@ -15,7 +15,7 @@ use super::client::Client;
 use crate::output::{self, outln};
 
 /// How long a daemon that has answered at all may take to compact its store.
-const COMPACT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
+const COMPACT_TIMEOUT: Duration = Duration::from_hours(24);
 /// How many of the kept documents are named for each reason.
 const NAMES_SHOWN: usize = 10;
 

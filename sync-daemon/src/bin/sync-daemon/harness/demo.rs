@@ -37,7 +37,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// How often the next part of the trace is typed, if it is typed at a fixed rate.
 const PACE: Duration = Duration::from_millis(25);
 /// How long the nodes may take to agree at the end, in addition to what the script allows.
-const CONVERGE_TIMEOUT: Duration = Duration::from_secs(120);
+const CONVERGE_TIMEOUT: Duration = Duration::from_mins(2);
 /// How long an author waits for the edits that its next transaction depends on. If a fault delays them
 /// longer, the replay resumes in a later step.
 const DEPENDENCY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -26,7 +26,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// How often memory is measured.
 const SAMPLE: Duration = Duration::from_secs(2);
 /// How long the daemons may take to agree once the faults have ended.
-const CONVERGE_TIMEOUT: Duration = Duration::from_secs(120);
+const CONVERGE_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A cache that is too small for all documents, so that they are evicted and reloaded during the faults.
 const OPTIONS: [&str; 2] = ["--cache-mb", "8"];

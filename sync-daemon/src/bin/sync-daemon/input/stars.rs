@@ -29,9 +29,7 @@ pub(crate) fn warning(arg: &Arg, value: &str) -> Option<String> {
     let value = value.trim();
     let literal = match (arg.get_long(), form) {
         (Some("expire"), _) => return None,
-        (_, "PATTERN") | (None | Some("prefix" | "send-first"), "PREFIX") => {
-            value.strip_suffix('*').unwrap_or(value)
-        }
+        (_, "PATTERN") | (None | Some("prefix" | "send-first"), "PREFIX") => value.trim_suffix('*'),
         (_, "PREFIX") => value.trim_end_matches('*'),
         (_, "PREFIX=PERIOD" | "PREFIX=INTERVAL") => {
             value.rsplit_once('=')?.0.trim_end().trim_end_matches('*')

@@ -71,7 +71,7 @@ fn set(quota: &mut Quota, key: &str, value: &str) -> anyhow::Result<()> {
 }
 
 fn prefix(text: &str) -> anyhow::Result<QuotaScope> {
-    let start = text.strip_suffix('*').unwrap_or(text);
+    let start = text.trim_suffix('*');
     let (start, scope): (_, fn(String) -> QuotaScope) = match start.strip_suffix("*/") {
         Some(parent) => (parent, QuotaScope::EachFolder),
         None => (start, QuotaScope::Prefix),

@@ -13,7 +13,7 @@ pub(super) fn is_valid(id: &str) -> bool {
 
 /// The URL for a text that automerge-repo accepts as an id: a URL, a bare id, or the UUID of its early releases.
 pub(super) fn parse(text: &str) -> Option<String> {
-    let id = text.strip_prefix(SCHEME).unwrap_or(text);
+    let id = text.trim_prefix(SCHEME);
     match id.parse::<uuid::fmt::Hyphenated>() {
         Ok(uuid) => Some(url(uuid.into_uuid())),
         Err(_) => is_valid(id).then(|| format!("{SCHEME}{id}")),

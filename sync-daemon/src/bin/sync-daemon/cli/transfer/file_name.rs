@@ -58,7 +58,7 @@ impl Name {
             Name::WithoutId(name) => Name::WithoutId(format!("{prefix}{name}")),
             Name::Known(name) => Name::Known(match (format, name.strip_prefix(YJS_PREFIX)) {
                 (Format::Yjs, Some(room)) => {
-                    format!("{YJS_PREFIX}{}{room}", prefix.strip_prefix(YJS_PREFIX).unwrap_or(prefix))
+                    format!("{YJS_PREFIX}{}{room}", prefix.trim_prefix(YJS_PREFIX))
                 }
                 (Format::Automerge, _) if name.starts_with(automerge_id::SCHEME) => name,
                 _ => format!("{prefix}{name}"),

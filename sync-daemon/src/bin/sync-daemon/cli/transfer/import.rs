@@ -75,7 +75,7 @@ pub(in crate::cli) struct ImportArgs {
 
 /// Accepts a pointer without its first slash, which is how other commands write paths.
 fn parse_pointer(text: &str) -> Result<String, Infallible> {
-    Ok(format!("/{}", text.strip_prefix('/').unwrap_or(text)))
+    Ok(format!("/{}", text.trim_prefix('/')))
 }
 
 /// An entry, and its share of the bytes in flight.

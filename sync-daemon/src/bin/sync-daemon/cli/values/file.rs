@@ -97,8 +97,7 @@ impl FileArgs {
     fn query(&self) -> String {
         let patterns = ShapeRule::of_http().flat_map(|(name, rule)| {
             // The other paths of the command line have no leading slash.
-            let pointers =
-                self.pointers(rule).iter().map(|pointer| pointer.strip_prefix('/').unwrap_or(pointer));
+            let pointers = self.pointers(rule).iter().map(|pointer| pointer.trim_prefix('/'));
             pointers.map(move |pointer| format!("{name}=/{}", encode_percent(pointer)))
         });
         let parameters = patterns.chain(self.strings.iter().map(|kind| format!("strings={kind}")));

@@ -16,7 +16,7 @@ use crate::output::{self, outln};
 /// 35 MiB in five minutes, and from 37 to 39 in thirty.
 const SLACK_KIB: u64 = 2 << 10;
 /// Shorter runs cannot show growth.
-const LONG_ENOUGH: Duration = Duration::from_secs(300);
+const LONG_ENOUGH: Duration = Duration::from_mins(5);
 
 /// The resident memory of each daemon, in KiB.
 #[derive(Debug, Default)]
