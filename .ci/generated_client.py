@@ -128,7 +128,7 @@ def administration() -> None:
 
     anonymous = generated.Client(base_url=sys.argv[1])
     assert call(401, "get_document", "notes/b", by=anonymous).code == "unauthorized"
-    assert "token" in call(401, "get_status", by=anonymous)
+    assert call(401, "get_status", by=anonymous).code == "unauthorized"
 
 
 documents()
