@@ -1,5 +1,5 @@
-//! Checks the repository: files and tests that documents name exist, examples are declared, and imports form no
-//! cycle.
+//! Checks the repository: files and tests that documents name exist, examples are declared, imports form no
+//! cycle, and files are created through one module.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 #[path = "tidy/imports.rs"]
@@ -134,6 +134,44 @@ fn top_modules_form_no_cycle() {
         |root: PathBuf| Some(format!("{}: {}", root.display(), imports::cycle(&root)?.join(" -> ")));
     let cycles: Vec<String> = crate_roots().into_iter().filter_map(describe).collect();
     assert!(cycles.is_empty(), "modules import each other: {cycles:#?}");
+}
+
+/// The standard library's calls leave the mode to the umask. Clippy could forbid them too, but not only outside of tests.
+#[test]
+fn files_are_created_through_the_module_private() {
+    const CALLS: [&str; 8] = [
+        "fs::write(",
+        "File::create",
+        "fs::create_dir",
+        "DirBuilder",
+        ".create(true)",
+        ".create_new(true)",
+        "tempdir(",
+        "tempdir_in(",
+    ];
+    // Manual pages are for all users of a machine.
+    const EXCEPTIONS: [&str; 2] = ["platform/private.rs", "cli/manual.rs"];
+    let mut found = Vec::new();
+    for dir in ["sync-daemon", "native/ffi"] {
+        each_source(&top().join(dir), &mut |path, text| {
+            let path = path.strip_prefix(top()).unwrap();
+            let is_product =
+                path.iter().any(|part| part == "src") && !path.to_string_lossy().contains("tests");
+            if !is_product || EXCEPTIONS.iter().any(|exception| path.ends_with(exception)) {
+                return;
+            }
+            let lines = text.lines().map(str::trim).take_while(|line| *line != "mod tests {");
+            let code: String = lines.filter(|line| !line.starts_with("//")).collect();
+            for statement in
+                code.split([';', '}']).filter(|statement| !statement.contains("private::options()"))
+            {
+                if CALLS.iter().any(|call| statement.contains(call)) {
+                    found.push(format!("{}: {statement}", path.display()));
+                }
+            }
+        });
+    }
+    assert!(found.is_empty(), "use `platform::private` instead: {found:#?}");
 }
 
 fn each_source(dir: &Path, see: &mut impl FnMut(&Path, &str)) {

@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use sync_daemon_store::platform::private;
 
 pub use postgres::Postgres;
 pub use redis::Redis;
@@ -48,7 +49,7 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
 
 /// Starts a server that writes to `log`, and waits until `is_ready` accepts its process id.
 fn spawn(command: &mut Command, log: &Path, is_ready: &dyn Fn(u32) -> bool) -> anyhow::Result<Child> {
-    let file = std::fs::File::options().create(true).append(true).open(log)?;
+    let file = private::append(log)?;
     let mut child = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).spawn()?;
     let started = Instant::now();
     while !is_ready(child.id()) {

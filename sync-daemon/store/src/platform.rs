@@ -4,6 +4,7 @@
 //! (`embedded/testing/sim_disk.rs`).
 
 pub mod fs;
+pub mod private;
 pub mod runtime;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulated_clock;

@@ -10,6 +10,7 @@ use tokio::sync::broadcast::error::RecvError;
 
 use crate::config::VaultConfig;
 use crate::error::Error;
+use crate::saved::Saved;
 
 /// The keys and values of a carrier. A value that is not bytes counts as empty, and so as damaged.
 pub(crate) type Entries = SortedMap<String, Vec<u8>>;
@@ -34,7 +35,7 @@ impl Carriers {
         settings.daemons.clone_from(&config.daemons);
         settings.failover = config.failover;
         settings.credentials = config.credentials.clone();
-        settings.data_dir = Some(config.data_dir.join("carriers"));
+        settings.data_dir = Some(Saved::new(&config.data_dir).carriers());
         let client = Client::start(settings).await?;
         // The plain document has the unsent work, so the copy of a deleted carrier is of no use.
         for copy in client.dropped_copies("").await? {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crdt::codec::{DecodeError, Reader, Writer};
 use crdt_vault::{Keyring, VaultError, VaultId};
-use sync_daemon_store::platform;
+use sync_daemon_store::platform::{self, private};
 use zeroize::Zeroizing;
 
 use crate::error::Error;
@@ -17,6 +17,7 @@ const MARKS: &str = "marks";
 /// The id of the vault, which tells whose the documents are if the key of the device is lost.
 const VAULT: &str = "vault";
 const DOCUMENTS: &str = "documents";
+const CARRIERS: &str = "carriers";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Saved(PathBuf);
@@ -28,6 +29,17 @@ impl Saved {
 
     pub(crate) fn documents(&self) -> PathBuf {
         self.0.join(DOCUMENTS)
+    }
+
+    pub(crate) fn carriers(&self) -> PathBuf {
+        self.0.join(CARRIERS)
+    }
+
+    /// Makes the directory private, if it existed before. Each store does that for its own.
+    pub(crate) async fn tighten(&self) {
+        let dir = self.0.clone();
+        let is_ours = |name: &str| [DEVICE, MARKS, VAULT, DOCUMENTS, CARRIERS].contains(&name);
+        platform::offload(move || private::tighten_directory(&dir, is_ours)).await;
     }
 
     /// The device. Fails if the documents are those of another vault, to whose members the device would send them.

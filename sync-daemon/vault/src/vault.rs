@@ -135,6 +135,7 @@ impl Vault {
         let saved = Saved::new(&config.data_dir);
         let mut settings = Settings::new("vault", Role::Client, Interest::everything());
         (settings.site, settings.data_dir) = (Some(keyring.site()), Some(saved.documents()));
+        saved.tighten().await;
         saved.save_keyring(&keyring).await?;
         saved.save_id(keyring.vault()).await?;
         let plain = Engine::start(settings).await?;

@@ -78,7 +78,11 @@ pub(super) struct Scratch(PathBuf);
 impl Scratch {
     pub(super) fn create() -> io::Result<Self> {
         let mut scratch = scratch();
-        let folder = scratch.insert(tempfile::Builder::new().prefix("crdt-fuzz-").tempdir()?);
+        let mut builder = tempfile::Builder::new();
+        // The logs of the programs under test may have their secrets.
+        #[cfg(unix)]
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        let folder = scratch.insert(builder.prefix("crdt-fuzz-").tempdir()?);
         Ok(Scratch(folder.path().to_owned()))
     }
 

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
-use sync_daemon_store::platform::{self, runtime};
-use tokio::fs::File;
+use sync_daemon_store::platform::{self, private, runtime};
+use tokio::fs::{File, OpenOptions};
 
 use super::Handle;
 use crate::options::Content;
@@ -95,6 +95,7 @@ impl<T: Content> Handle<T> {
     }
 
     /// Like [`attachment`](Self::attachment), but writes a file. That appears, or replaces an older one, only when it is complete.
+    /// On Unix, only its owner can read it.
     ///
     /// # Errors
     /// Those of [`Attachments::read_into`].
@@ -112,7 +113,8 @@ impl<T: Content> Handle<T> {
         // A download that fails or is cancelled leaves no file. A complete one has another name by then.
         let partial = DropGuard::new(partial, |path| _ = std::fs::remove_file(path));
         let download = async {
-            let mut file = File::create(&*partial).await?;
+            let mut file =
+                OpenOptions::from(private::options()).write(true).create_new(true).open(&*partial).await?;
             self.attachments().read_into(&reference.hash, &mut file).await?;
             file.sync_all().await?;
             Ok(tokio::fs::rename(&*partial, to).await?)

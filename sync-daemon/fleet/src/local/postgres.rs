@@ -6,6 +6,7 @@ use std::process::{Child, Command};
 
 use super::{missing, on_path, output, spawn};
 use anyhow::Context;
+use sync_daemon_store::platform::private;
 use tempfile::TempDir;
 
 /// PostgreSQL refuses to run as root, which then uses this account: `nobody`.
@@ -52,7 +53,7 @@ impl Postgres {
         let template =
             cache.join(output(postgres.command("initdb")?.arg("--version"))?.replace(['/', ' '], "-"));
         if !template.exists() {
-            let unfinished = tempfile::tempdir_in(cache)?;
+            let unfinished = private::temporary_directory_in(cache, "unfinished-")?;
             // A short test writes little, and would spend its time copying and clearing the default sizes.
             let small = Postgres::initialized(&["--wal-segsize=1"])?;
             small.configure("shared_buffers = 16MB")?;
@@ -95,7 +96,7 @@ impl Postgres {
 
     fn empty() -> anyhow::Result<Self> {
         let programs = programs().with_context(|| missing().unwrap_or_default())?;
-        let dir = tempfile::Builder::new().prefix("sync-postgres-").tempdir()?;
+        let dir = private::temporary_directory("sync-postgres-")?;
         #[cfg(unix)]
         if std::os::unix::fs::MetadataExt::uid(&dir.path().metadata()?) == 0 {
             std::os::unix::fs::chown(dir.path(), Some(UNPRIVILEGED), Some(UNPRIVILEGED))?;

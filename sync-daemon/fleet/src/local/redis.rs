@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::{START_WITHIN, missing, on_path, spawn};
 use anyhow::{Context, ensure};
+use sync_daemon_store::platform::private;
 use tempfile::TempDir;
 
 const SLOTS: usize = 16_384;
@@ -34,9 +35,9 @@ impl Redis {
 
     /// Starts a server with further command-line options.
     pub fn with(options: &[&str]) -> anyhow::Result<Self> {
-        let dir = tempfile::Builder::new().prefix("sync-redis-").tempdir()?;
+        let dir = private::temporary_directory("sync-redis-")?;
         // A sentinel keeps its state there.
-        std::fs::write(dir.path().join(CONFIG_FILE), "")?;
+        private::create(&dir.path().join(CONFIG_FILE))?;
         let options = options.iter().map(ToString::to_string).collect();
         let mut redis =
             Redis { dir, port: sync_daemon_store::platform::free_address()?.port(), options, server: None };

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crdt::sync::DocId;
-use sync_daemon_store::platform;
+use sync_daemon_store::platform::{self, private};
 
 #[derive(Clone, Debug)]
 pub(super) struct OwnersFile(PathBuf);
@@ -35,7 +35,7 @@ impl OwnersFile {
     }
 
     pub(super) fn append(&self, owners: &[(DocId, Arc<str>)]) -> io::Result<()> {
-        File::options().create(true).append(true).open(&self.0)?.write_all(&encode(owners)?)
+        private::append(&self.0)?.write_all(&encode(owners)?)
     }
 }
 

@@ -14,9 +14,9 @@ use super::recovery::{migrate, quarantine};
 use super::tables::panic_guard::abandon;
 use super::tables::redb_file::Backend;
 use super::wal::{self, Halves, Header};
-use super::{Error, StoreState, guarded, reading, tables};
+use super::{Error, REVOCATIONS, StoreState, guarded, reading, tables};
 use crate::error::StartError;
-use crate::platform;
+use crate::platform::{self, private};
 
 /// The file of the tables.
 pub(super) const TABLES: &str = "store.redb";
@@ -33,6 +33,8 @@ pub(super) const REBUILD: &str = "store.rebuild";
 pub(super) const VERIFY: &str = "store.verify";
 /// If this file exists, the next start dismisses the reports of damage.
 pub(super) const ACCEPT: &str = "store.accept";
+/// The files that the layers above keep in a data directory.
+const BESIDE: [&str; 5] = [REVOCATIONS, "added-peers", "devices.json", "mesh.json", "quota-owners.jsonl"];
 
 /// A database of up to this size is verified as a whole at each start. A larger one would delay the start, and is verified row
 /// by row as it is read.
@@ -350,13 +352,13 @@ fn open_half(dir: &(impl Directory + ?Sized), name: &str) -> io::Result<Box<dyn 
     Ok(file)
 }
 
-/// Creates a data directory unless it exists. Before it gets a store, its name is synced in its parent, and so are the names of
-/// parents that were created: otherwise a power cut could take the directory with all its synced files.
+/// Creates a data directory, or tightens the one that exists. Before it gets a store, its name is synced in its parent, and so are
+/// the names of parents that were created: otherwise a power cut could take the directory with all its synced files.
 pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let missing = dir.ancestors().take_while(|path| !path.exists()).count();
-    dir.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-    platform::fs::create_private_directory(&dir)?;
+    private::create_directory(&dir)?;
+    private::tighten_directory(&dir, is_ours);
     if dir.has(TABLES) {
         return Ok(());
     }
@@ -373,6 +375,15 @@ pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Whether a file in a data directory is one that we write. A prefix such as `store.` would also match an app's `store.js`.
+fn is_ours(name: &str) -> bool {
+    let name = name.split_once(".damaged-").map_or(name, |(original, _)| original);
+    [TABLES, TEMPORARY, READY, REBUILD, VERIFY, ACCEPT].contains(&name)
+        || LOG_FILES.contains(&name)
+        || BESIDE.contains(&name)
+        || name.starts_with("jwks-cache")
 }
 
 impl Directory for Path {
@@ -405,7 +416,7 @@ impl Directory for Path {
 }
 
 pub(super) fn open_or_create(path: &Path) -> io::Result<std::fs::File> {
-    std::fs::File::options().read(true).write(true).create(true).truncate(false).open(path)
+    private::options().read(true).write(true).create(true).truncate(false).open(path)
 }
 
 /// Gives a file the owner and the permissions of the one that it will replace, as far as this user may. Otherwise

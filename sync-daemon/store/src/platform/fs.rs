@@ -3,25 +3,18 @@
 //! The store's files need nothing special: redb does positional I/O and file locking on both, and the store
 //! closes a file before it renames or removes it.
 
-use std::fs::{DirBuilder, File};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
-/// Creates a directory unless it exists. On Unix, only its owner can read it. On Windows it inherits the
-/// permissions of its parent.
-pub(crate) fn create_private_directory(dir: &Path) -> io::Result<()> {
-    let mut builder = DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.recursive(true).create(dir) // it may exist already, or be created concurrently
-}
+use super::private;
 
 /// Waits for an exclusive lock on a directory, which lasts until the file is dropped. Returns `None` on file
 /// systems that have no locks.
 pub(crate) fn lock_directory(dir: &Path) -> Option<File> {
     let file = if cfg!(windows) {
         // Windows cannot lock a directory, so an empty file in it takes the lock.
-        File::options().write(true).create(true).truncate(false).open(dir.join("store.lock"))
+        private::options().write(true).create(true).truncate(false).open(dir.join("store.lock"))
     } else {
         File::open(dir)
     };
@@ -92,14 +85,10 @@ pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Replaces a small file atomically and durably. On Unix, only its owner can read it.
+/// Replaces a small file atomically and durably. The new one is [`private`].
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("new");
-    let mut options = File::options();
-    options.write(true).create(true).truncate(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.open(&temporary)?;
+    let mut file = private::create(&temporary)?;
     io::Write::write_all(&mut file, bytes)?;
     file.sync_all()?;
     drop(file);

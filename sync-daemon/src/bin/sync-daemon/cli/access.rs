@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 use sync_daemon::{BadKeys, Grant, Keys, Rights, SeparateRights, wall_clock_ms};
+use sync_daemon_store::platform::private;
 
 use crate::output::{errln, outln};
 
@@ -77,6 +78,7 @@ pub(crate) struct TokenArgs {
 }
 
 pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
+    private::tighten_stdout();
     let mut grant = Grant { sub: args.sub, read: args.read, write: args.write, ..Grant::default() };
     grant.daemon = args.daemon;
     let mut separate = SeparateRights::default();
@@ -168,14 +170,9 @@ pub(super) async fn reload_on_change(path: PathBuf, keys: Keys) -> Infallible {
     }
 }
 
-/// Creates a file with a new key. On Unix only its owner can read it; on Windows it inherits the permissions
-/// of its directory.
+/// Creates a file with a new key.
 fn create_key_file(path: &Path) -> io::Result<()> {
-    let mut options = std::fs::OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    writeln!(options.open(path)?, "{}", Keys::generate()?)
+    writeln!(private::options().write(true).create_new(true).open(path)?, "{}", Keys::generate()?)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde_json::json;
 use sync_daemon::internal::http;
 use sync_daemon::{DeviceStatus, OpenTicket, Ticket};
+use sync_daemon_store::platform::private;
 
 use super::SUCCESS;
 use super::backup::progress::date;
@@ -151,6 +152,7 @@ pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
 }
 
 async fn pair(PairArgs { read, mut write, lifetime, qr, options, .. }: PairArgs) -> anyhow::Result<()> {
+    private::tighten_stdout();
     if read.is_empty() && write.is_empty() {
         write.push("*".to_owned());
     }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use sync_daemon_store::platform::private;
 use tempfile::TempPath;
 use tokio::process::Command;
 
@@ -17,7 +18,7 @@ impl Draft {
         let file = tempfile::Builder::new().prefix("sync-daemon-").suffix(".txt").tempfile();
         // Close the file: on Windows, editors may be unable to save one that another process has open.
         let path = file.context("cannot create a temporary file")?.into_temp_path();
-        std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
+        private::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
         let editor = std::env::var("VISUAL").or_else(|_| std::env::var("EDITOR"));
         let editor = editor.as_deref().unwrap_or(DEFAULT_EDITOR);
         let status = command(editor, &path).status().await;

@@ -58,6 +58,7 @@ pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
             output::data(page(command)?.trim_end())?;
         }
         Command::Man { dir: Some(dir), .. } => {
+            // The pages are for all users of the machine, so the umask decides who can read them.
             std::fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
             let program = program();
             let mut commands = vec![&program];

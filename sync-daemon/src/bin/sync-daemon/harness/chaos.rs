@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
+use sync_daemon_store::platform::private;
 use tokio::process::{Child, Command};
 
 use crate::output::{self, WriteError, errln, outln};
@@ -220,7 +221,7 @@ impl Drop for ProcessGroup {
 
 /// A directory for one point, removed when dropped.
 fn temp_dir() -> std::io::Result<tempfile::TempDir> {
-    tempfile::Builder::new().prefix("sync-daemon-chaos-").tempdir()
+    private::temporary_directory("sync-daemon-chaos-")
 }
 
 /// Whether a program is installed.

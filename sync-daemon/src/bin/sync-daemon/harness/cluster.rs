@@ -18,6 +18,7 @@ use crdt::sync::Traffic;
 use crdt::{ReplicaId, VersionVector};
 use sync_daemon::internal::{free_address, http};
 use sync_daemon::{Status, VersionToken};
+use sync_daemon_store::platform::private;
 use tokio::process::{Child, Command};
 
 pub(crate) use line::Line;
@@ -168,8 +169,8 @@ impl Cluster {
 
     fn spawn(&mut self, i: usize) -> anyhow::Result<()> {
         let member = &mut self.members[i];
-        std::fs::create_dir_all(&member.dir)?;
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(member.dir.join(LOG))?;
+        private::create_directory(&member.dir)?;
+        let log = private::append(&member.dir.join(LOG))?;
         let mut command = daemon(&[], &member.name, member.address)?;
         match &self.servers {
             Some(servers) => command.args(servers.flags()),
@@ -434,7 +435,7 @@ pub(crate) fn daemon(wrapper: &[OsString], name: &str, address: SocketAddr) -> s
 
 /// Replaces the files of one store by those of another. The daemon's log file stays.
 pub(crate) fn copy_store(from: &Path, to: &Path) -> std::io::Result<()> {
-    std::fs::create_dir_all(to)?;
+    private::create_directory(to)?;
     let files = |dir: &Path| -> std::io::Result<Vec<PathBuf>> {
         let all = std::fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.path()));
         all.filter(|path| !path.as_ref().is_ok_and(|path| path.ends_with(LOG))).collect()

@@ -19,6 +19,7 @@ use clap::Args;
 use crdt::VersionVector;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::DocId;
+use sync_daemon_store::platform::private;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -177,7 +178,7 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
         args.trace.as_ref().map_or("the built-in trace".to_owned(), |path| path.display().to_string()),
         trace.txns.len()
     );
-    let temporary = tempfile::Builder::new().prefix("sync-daemon-demo-").tempdir()?;
+    let temporary = private::temporary_directory("sync-daemon-demo-")?;
     let dir = args.keep.clone().unwrap_or_else(|| temporary.path().to_owned());
 
     let places = topology.places(nodes);
@@ -200,7 +201,7 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     let samples = samples.lock().unwrap_or_else(PoisonError::into_inner).clone();
     if let Some(path) = &args.report {
         let html = summary.html(&places, &edges, &samples, &demo.marks);
-        std::fs::write(path, html).with_context(|| format!("cannot write {}", path.display()))?;
+        private::write(path, html).with_context(|| format!("cannot write {}", path.display()))?;
     }
     if args.json {
         crate::output::json(&summary)?;

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use sync_daemon_store::platform::private;
 
 use crate::harness::cluster::topology::Topology;
 use crate::harness::cluster::{Cluster, LinkCondition};
@@ -93,7 +94,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
     let topology: Topology = args.topology.parse()?;
     let mut rng = fastrand::Rng::with_seed(args.seed);
     let edges = topology.edges(args.nodes, &mut rng)?;
-    let temporary = tempfile::Builder::new().prefix("sync-daemon-soak-").tempdir()?;
+    let temporary = private::temporary_directory("sync-daemon-soak-")?;
     let dir = args.keep.clone().unwrap_or_else(|| temporary.path().to_owned());
     let clocks: &[&str] = if args.clocks { &CLOCKS } else { &[] };
     let mut cluster = Cluster::start(args.nodes, &edges, None, None, &dir, &OPTIONS, clocks).await?;
@@ -139,7 +140,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
     let report = Report::new(&args, written, &ledger, &faults, &samples, settled, missing)
         .with_refusals(cluster.refusals().await?);
     if let Some(path) = &args.svg {
-        std::fs::write(path, samples.svg(&faults))
+        private::write(path, samples.svg(&faults))
             .with_context(|| format!("cannot write {}", path.display()))?;
     }
     report.print(args.json)?;

@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use futures_util::stream;
 use hyper::{Method, StatusCode};
 use sync_daemon::internal::backup::{self, MAGIC, ROUTE, Summary};
+use sync_daemon_store::platform::private;
 use tempfile::NamedTempFile;
 
 use super::progress::Progress;
@@ -25,6 +26,7 @@ async fn to_stdout(client: &Client) -> anyhow::Result<()> {
     if io::stdout().is_terminal() {
         bail!("standard output is a terminal; name a file, or redirect the output");
     }
+    private::tighten_stdout();
     let (summary, _) = download(client, || Ok(io::stdout())).await?;
     if !summary.missing.is_empty() {
         list_missing(&summary.missing);

@@ -12,6 +12,7 @@ use hyper::header::ACCEPT;
 use hyper::{Request, StatusCode};
 use sync_daemon::internal::http::encode_percent;
 use sync_daemon::{DocInfo, DocPage};
+use sync_daemon_store::platform::private;
 
 use super::file_name::{self, NAME_EXTENSION};
 use super::format::Format;
@@ -67,7 +68,7 @@ pub(super) async fn run(args: ExportArgs) -> anyhow::Result<u8> {
             "found no documents{scope}; a daemon that requires tokens lists only those that the token may read"
         );
     }
-    fs::create_dir_all(&args.dir).with_context(|| format!("cannot create {}", args.dir.display()))?;
+    private::create_directory(&args.dir).with_context(|| format!("cannot create {}", args.dir.display()))?;
     let mut report = Report::new("exporting", expected, false);
     let ended = exporter.export_all(&mut report).await;
     report.finish(ended)
@@ -171,13 +172,10 @@ fn save(dir: &Path, name: &str, format: Format, mut content: Vec<u8>) -> anyhow:
 
 /// Creates a folder, or checks that what is there is one. A link could lead out of the export's folder.
 fn create_folder(path: &Path) -> anyhow::Result<()> {
-    match fs::create_dir(path) {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => match fs::symlink_metadata(path)? {
-            found if found.is_symlink() => bail!("it is a symbolic link, which an export does not follow"),
-            found if found.is_dir() => Ok(()),
-            _ => bail!("it is not a folder"),
-        },
-        created => Ok(created?),
+    match fs::symlink_metadata(path) {
+        Ok(found) if found.is_symlink() => bail!("it is a symbolic link, which an export does not follow"),
+        Ok(found) if !found.is_dir() => bail!("it is not a folder"),
+        _ => Ok(private::create_directory(path)?),
     }
 }
 

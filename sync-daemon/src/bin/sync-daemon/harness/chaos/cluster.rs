@@ -1,10 +1,10 @@
 //! The attacks on a whole cluster. Each runs `soak` in a child process: with its usual faults, on a lossy
 //! network, or with skewed clocks.
 
-use std::fs::File;
 use std::process::Stdio;
 
 use serde_json::Value;
+use sync_daemon_store::platform::private;
 use tokio::process::Command;
 
 use super::{ChaosArgs, ProcessGroup, Tally, is_installed, progress, temp_dir};
@@ -68,7 +68,7 @@ async fn run_soak(
     // A killed child cannot clean up, so its temporary files go into a directory that this process removes.
     let dir = temp_dir()?;
     let [stdout, stderr] = ["stdout", "stderr"].map(|name| dir.path().join(name));
-    command.env("TMPDIR", dir.path()).stdout(File::create(&stdout)?).stderr(File::create(&stderr)?);
+    command.env("TMPDIR", dir.path()).stdout(private::create(&stdout)?).stderr(private::create(&stderr)?);
     let status = ProcessGroup::start(command)?.0.wait().await?;
     let mut tally = Tally { points: 1, hit: 1, ..Tally::default() };
     let report: Value = serde_json::from_slice(&std::fs::read(stdout)?).unwrap_or_default();

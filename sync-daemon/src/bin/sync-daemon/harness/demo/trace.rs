@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
+use sync_daemon_store::platform::private;
 
 /// The built-in trace: how files of this project were written.
 const BUILT_IN: &[u8] = include_bytes!("../../../../../traces/own.json.gz");
@@ -42,8 +43,7 @@ pub(crate) fn make(args: &MakeArgs) -> anyhow::Result<u8> {
     let txns: Vec<_> = txns.into_iter().map(|patch| serde_json::json!({ "patches": [patch] })).collect();
     let count = txns.len();
     let trace = serde_json::json!({ "startContent": "", "endContent": now, "txns": txns });
-    let mut gz =
-        flate2::write::GzEncoder::new(std::fs::File::create(&args.out)?, flate2::Compression::best());
+    let mut gz = flate2::write::GzEncoder::new(private::create(&args.out)?, flate2::Compression::best());
     serde_json::to_writer(&mut gz, &trace)?;
     gz.finish()?;
     crate::output::outln!("wrote {count} transactions to {}", args.out.display())?;
