@@ -19,7 +19,7 @@ RUN apt-get update \
 COPY --from=build /src/target/release/sync-daemon /usr/local/bin/
 
 USER 10001:10001
-# On this address the daemon starts only with keys and a certificate, or with --insecure.
+# On this address the daemon starts only with authentication (or --no-auth) and a certificate (or --insecure).
 ENV SYNC_LISTEN=0.0.0.0:7420 SYNC_DATA_DIR=/data
 VOLUME /data
 EXPOSE 7420

@@ -3,6 +3,7 @@
 import http.client
 import itertools
 import json
+import os
 import secrets
 import ssl
 import subprocess
@@ -56,6 +57,8 @@ class Daemon:
             self._headers["Authorization"] = f"Bearer {token}"
         else:
             self._command.append("--insecure")
+        # Releases up to 0.6.0, which are compared too, would refuse the flag for this.
+        self._environment = os.environ | {"SYNC_NO_AUTH": "false" if token else "true"}
         self._start(port, *linking)
 
     def _start(self, port: int, *flags: str) -> None:
@@ -64,7 +67,7 @@ class Daemon:
         self._connections = threading.local()
         command = [*self._command, "--listen", f"{self.address[0]}:{port}", *flags]
         with open(f"{self._name}.log", "ab") as log:
-            self._process = subprocess.Popen(command, stdout=log, stderr=log)
+            self._process = subprocess.Popen(command, stdout=log, stderr=log, env=self._environment)
         self.pid = self._process.pid
         wait_until("a daemon to start", self._is_ready, step=0.02)
 

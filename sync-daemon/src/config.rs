@@ -34,12 +34,12 @@ pub struct PeerConfig {
     pub interest: Interest,
     /// The address to listen on, or `None` to accept no connections. Port 0 picks a free port.
     pub listen: Option<SocketAddr>,
-    /// Allows listening on a non-loopback address without both [`keys`](Self::keys) and [`tls`](Self::tls).
-    /// Without keys, anyone can read and write every document. Without TLS, others can read the traffic.
+    /// Allows listening on a non-loopback address without [`tls`](Self::tls), so that others can read the traffic.
+    /// Such an address also needs authentication, or [`AuthOptions::no_auth`](crate::AuthOptions::no_auth).
     pub insecure: bool,
     /// The keys that verify access tokens. With keys, every connection needs a token signed by one of them,
-    /// and may do only what the token [grants](sync_daemon_services::auth::Grant). Without keys, anyone who connects may do
-    /// everything.
+    /// and may do only what the token [grants](sync_daemon_services::auth::Grant). Without authentication, the peer serves
+    /// only its own machine, where anyone may do everything.
     pub keys: Option<Keys>,
     /// The server certificate. If it is set, the peer accepts only TLS connections.
     pub tls: Option<Certificate>,

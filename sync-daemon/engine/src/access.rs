@@ -148,6 +148,7 @@ pub struct Granted {
     subject: Option<Arc<str>>,
     is_admin: bool,
     reads_metrics: bool,
+    exchanges_messages: bool,
     /// Milliseconds since 1970.
     expires_at: Option<u64>,
     depends_on: Vec<Arc<dyn Withdrawable>>,
@@ -248,6 +249,11 @@ impl Granted {
         Granted { is_admin, reads_metrics, ..self }
     }
 
+    /// Adds the right to send and receive the stateless messages of rooms.
+    pub fn with_messages(self, exchanges_messages: bool) -> Self {
+        Granted { exchanges_messages, ..self }
+    }
+
     /// Makes the permissions end when `condition` is withdrawn.
     pub fn depending_on(mut self, condition: impl Withdrawable + 'static) -> Self {
         self.depends_on.push(Arc::new(condition));
@@ -267,6 +273,12 @@ impl Granted {
     /// Whether the holder may operate the daemon: take backups, change peers and revoke tokens.
     pub fn is_admin(&self) -> bool {
         self.is_admin
+    }
+
+    /// Whether the holder may act as the backend of the rooms that it may write. An operator is trusted with everything,
+    /// and a daemon carries these messages anyway.
+    pub fn may_exchange_messages(&self) -> bool {
+        self.exchanges_messages || self.is_admin || self.access().daemon
     }
 
     /// Whether the holder may see the daemon's status, which names documents, peers and clients.

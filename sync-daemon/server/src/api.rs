@@ -11,7 +11,7 @@
 //! 3. Add the route to `api/openapi/operations.json` and to `tests/daemon/permissions.rs`.
 //!
 //! A client sends its access token as `Authorization: Bearer TOKEN` or, if it cannot set that header, as
-//! `?access_token=TOKEN`. A daemon without authentication allows every client every document.
+//! `?access_token=TOKEN`. A daemon without authentication allows every document to every client that it accepts.
 
 mod attachments;
 mod authors;

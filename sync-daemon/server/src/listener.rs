@@ -20,7 +20,7 @@ use hyper::header::{self, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use sync_daemon_engine::net::address::{Target, join_port};
+use sync_daemon_engine::net::address::{Target, is_loopback, join_port};
 use sync_daemon_engine::net::admission::Admission;
 use sync_daemon_engine::net::pulse::{NEXT_SIGN_WITHIN, Pulse, unless};
 use sync_daemon_engine::net::tls::{Certificate, Identity};
@@ -63,8 +63,10 @@ pub struct Settings {
     pub public_url: Option<String>,
     /// The certificate to serve. With `None`, traffic is not encrypted.
     pub tls: Option<Certificate>,
-    /// Allows listening on a non-loopback address without both tokens and TLS.
+    /// Allows listening on a non-loopback address without TLS.
     pub insecure: bool,
+    /// Allows a non-loopback address or public URL without authentication.
+    pub no_auth: bool,
     /// Whether clients must authenticate.
     pub requires_tokens: bool,
     /// The origins of the web pages that may connect, such as `https://notes.example`.
@@ -104,13 +106,17 @@ impl Listener {
     fn prepare(settings: &Settings) -> Result<(Option<Target>, Option<Arc<Identity>>), StartError> {
         let public_url = settings.public_url.as_deref().map(Target::parse).transpose()?;
         let tls = settings.tls.clone().map(Identity::load).transpose()?.map(Arc::new);
-        let is_protected = settings.requires_tokens && tls.is_some();
-        match settings.address {
-            Some(address) if !(address.ip().is_loopback() || is_protected || settings.insecure) => {
-                Err(StartError::Exposed { address })
+        if let Some(address) = settings.address {
+            let is_public = !address.ip().is_loopback();
+            // A daemon behind a proxy listens on loopback, but is as exposed as one on a public address.
+            let is_proxied = public_url.as_ref().is_some_and(|url| !is_loopback(url.name()));
+            if (is_public || is_proxied) && !settings.requires_tokens && !settings.no_auth {
+                return Err(StartError::Exposed { address });
+            } else if is_public && tls.is_none() && !settings.insecure {
+                return Err(StartError::Unencrypted { address });
             }
-            _ => Ok((public_url, tls)),
         }
+        Ok((public_url, tls))
     }
 
     /// Binds the configured address. Returns `None` if the peer does not listen.

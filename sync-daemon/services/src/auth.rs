@@ -9,7 +9,8 @@
 //! | a token of an identity provider | `provider` | `key_cache`, `key_set`, `discovery`, `mapping`, `pattern` |
 //! | any other token, cookies or a query | `backend`, which asks the app | `forwarded`, `endpoint`, `question`, `consultation` |
 //!
-//! The backend can also be asked about signed tokens. [`revocations`] apply to all three.
+//! The backend can also be asked about signed tokens. [`revocations`] apply to all three. With none of them, every
+//! client may do everything, except one that `proxies` report as remote.
 
 mod authenticator;
 mod backend;
@@ -29,6 +30,7 @@ mod mapping;
 mod options;
 mod pattern;
 mod provider;
+mod proxies;
 mod question;
 pub mod revocations;
 mod ring_backend;
@@ -53,6 +55,7 @@ use key_set::PublicKey;
 use keys::KeyId;
 pub use keys::{BadKeys, Keys};
 pub use options::{AuthOptions, Jwks};
+pub use proxies::reports_remote_client;
 pub use question::{Action, Question};
 pub use separate_rights::SeparateRights;
 
@@ -102,8 +105,8 @@ fn permissions(statement: &Statement, leeway: Duration, signer: Option<Signer>) 
     }
     let expires_at = grant.exp.map(|exp| ms(exp).saturating_add(leeway));
     let granted = Granted::new(permissions, grant.sub.as_deref().map(Into::into), expires_at);
-    let granted =
-        signer.into_iter().fold(granted.with_rights(rights.admin, rights.metrics), Granted::depending_on);
+    let granted = granted.with_rights(rights.admin, rights.metrics).with_messages(rights.messages);
+    let granted = signer.into_iter().fold(granted, Granted::depending_on);
     if granted.has_expired() { Err(Denied::Expired) } else { Ok(granted) }
 }
 

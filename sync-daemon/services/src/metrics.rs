@@ -53,6 +53,7 @@ const CAUSES: &[&str] = &[
     "permission",
     "read_only",
     "release",
+    "remote",
     "revoked",
 ];
 const IDENTITY_SOURCES: &[&str] = &["auth_url", "jwks"];

@@ -241,6 +241,7 @@ fn server_settings(
         public_url: options.public_url.clone(),
         tls: config.tls.clone(),
         insecure: config.insecure,
+        no_auth: options.auth.no_auth,
         requires_tokens,
         origins: config.origins.clone(),
         hosts: config.hosts.clone(),

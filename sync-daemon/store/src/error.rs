@@ -17,12 +17,23 @@ pub enum StartError {
         /// The cause.
         source: std::io::Error,
     },
-    /// The address can be reached from other machines, and the configuration neither protects nor explicitly allows that.
+    /// Other machines can reach the address, directly or through the public URL. The peer has no authentication, and
+    /// `AuthOptions::no_auth` is not set.
     #[error(
-        "{address} can be reached from other machines, and anyone there could read and write everything, or read the traffic: use \
-         --keys, --tls-cert and --tls-key, or allow it with --insecure"
+        "{address} can be reached from other machines{}, and anyone there could read and write everything: add --keys, --issuer, \
+         --jwks or --auth-url, or allow it with --no-auth (--insecure waives only TLS)",
+        if .address.ip().is_loopback() { " through --public-url" } else { "" }
     )]
     Exposed {
+        /// The address.
+        address: SocketAddr,
+    },
+    /// Other machines can reach the address. The peer has no certificate, and `PeerConfig::insecure` is not set.
+    #[error(
+        "{address} can be reached from other machines, and others could read the traffic: add --tls-cert and --tls-key, or \
+         allow it with --insecure, for example behind a proxy that has TLS"
+    )]
+    Unencrypted {
         /// The address.
         address: SocketAddr,
     },

@@ -175,7 +175,8 @@ describe('team documents', { concurrency: true }, () => {
       const refused = await call(daemon, bob, line, ...body)
       assert.ok([403, 421].includes(refused.status) && !refused.text.includes(SECRET), `${line}: ${refused.status} ${refused.text}`)
       const served = await call(daemon, index % 2 ? ada : amy, line, ...body)
-      assert.ok(served.status < 300, `${line}: ${served.status} ${served.text}`)
+      // The messages of a room are for its backend.
+      assert.ok(line.includes('/v1/messages/') ? served.status === 403 : served.status < 300, `${line}: ${served.status} ${served.text}`)
     }
 
     const { paths } = JSON.parse((await call(daemon, bob, 'GET /v1/openapi.json')).text)

@@ -111,7 +111,7 @@ test('one name serves a whole cluster, and its changes are followed', async t =>
     return String(peers.map(({ url, connected }) => connected && url)) === String(numbers.map(number => `ws://cluster.test:7420/sync#10.9.0.${number}`))
   }, POLL_MS)
   setMembers(1, 2)
-  await Promise.all(machines.map(machine => machine.startDaemon(['--listen', ':7420', '--insecure', '--peer', 'cluster.test'])))
+  await Promise.all(machines.map(machine => machine.startDaemon(['--listen', ':7420', '--insecure', '--no-auth', '--peer', 'cluster.test'])))
   await Promise.all([dials(a, 2), dials(b, 1), dials(c, 1, 2)])
   setMembers(1, 3)
   await Promise.all([dials(a, 3), dials(b, 1, 3), dials(c, 1)])
@@ -134,7 +134,7 @@ require('node:http').createServer().on('connect', (request, near) => {
   await until('the proxy listens', () => proxy.output.includes('listening'))
   gateway.setHosts(['10.9.0.3 outside.test'])
   await outside.block('ip saddr 10.9.0.1')
-  await Promise.all([outside, gateway].map(machine => machine.startDaemon(['--listen', ':7420', '--insecure'])))
+  await Promise.all([outside, gateway].map(machine => machine.startDaemon(['--listen', ':7420', '--insecure', '--no-auth'])))
 
   await inside.startDaemon(['--peer', 'outside.test'], { HTTPS_PROXY: 'http://ada:wrong@10.9.0.2:3128' })
   const error = await until('the refusal is shown', async () => (await inside.status()).peers[0].error, POLL_MS)

@@ -127,7 +127,7 @@ for (const [store, prepare] of Object.entries(STORES)) {
     const hub = await Daemon.create(t)
     const { whole, relocate } = await newAddresses(t, hub, sample)
     const args = await prepare(t, hub, sample, relocate)
-    await hub.start(['--name', 'hub', '--cluster', 'shops', '--mesh', '--public-url', hub.url, '--insecure', ...EXPIRY, ...args])
+    await hub.start(['--name', 'hub', '--cluster', 'shops', '--mesh', '--public-url', hub.url, ...EXPIRY, ...args])
 
     await until('the members are listed', async () => (await statusOf(hub)).members.length > 0, 100)
     const { members, mesh } = await statusOf(hub)

@@ -1,17 +1,20 @@
 // A backend exchanges stateless messages with Hocuspocus providers and asks who is present, at one daemon, in a mesh and in a fleet.
 import assert from 'node:assert/strict'
+import { generateKeyPairSync } from 'node:crypto'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
-import { get } from 'node:http'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { createServer, get } from 'node:http'
 import { describe, test } from 'node:test'
 import { HocuspocusProvider, HocuspocusProviderWebsocket } from '@hocuspocus/provider'
 import { EventSource } from 'eventsource'
+import jwt from 'jsonwebtoken'
 import * as Y from 'yjs'
 import { connectRepo, openDocument } from './support/automerge.mjs'
 import { Backend } from './support/backend.mjs'
 import { defer } from './support/cleanup.mjs'
 import { Daemon, newKeys } from './support/daemon.mjs'
 import { Database } from './support/database.mjs'
+import { offline } from './support/samples.mjs'
 import { skip } from './support/servers.mjs'
 import { until, when } from './support/wait.mjs'
 import { hocuspocus, saved, Socket, synced, yWebsocket } from './support/yjs.mjs'
@@ -20,7 +23,7 @@ const MAX_PAYLOAD = 500 << 10
 const { keys, sign } = newKeys()
 const editor = sub => sign({ sub, write: ['yjs/*'] })
 const viewer = sub => sign({ sub, read: ['yjs/*'] })
-const BACKEND = editor('backend')
+const BACKEND = sign({ sub: 'backend', write: ['yjs/*'], sync_messages: true })
 const origin = daemon => `http://127.0.0.1:${daemon.port}`
 
 /** A synced provider. `payloads` collects its stateless messages. */
@@ -263,7 +266,7 @@ describe('stateless messages', { concurrency: 3 }, () => {
 
   test('a stream has only the rooms that its token may write and list, and ends with the token', async t => {
     const daemon = await Daemon.start(t, '--keys', keys)
-    const token = sign({ sub: 'team', write: ['yjs/own/*'], read: ['yjs/read/*'], sync_edit: ['yjs/unlisted/*'] })
+    const token = sign({ sub: 'team', write: ['yjs/own/*'], read: ['yjs/read/*'], sync_edit: ['yjs/unlisted/*'], sync_messages: true })
     const [all, own] = [await listen(t, daemon, 'messages'), await listen(t, daemon, 'messages', token)]
     const rooms = ['read/a', 'unlisted/a', 'foreign/a', 'own/a']
     for (const room of rooms) {
@@ -275,6 +278,49 @@ describe('stateless messages', { concurrency: 3 }, () => {
     await until('the stream has ended', () => own.ends.length > 0)
     assert.deepEqual(own.payloads(), ['own/a'])
     assert.match(own.ends[0], /revoked/)
+  })
+
+  // Whoever could edit a room could also speak as its backend, and hear what the other clients told that.
+  test('they take the right to write the room and a right of their own, however a token is checked', async t => {
+    const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+    const jwks = `${keys}.jwks`
+    writeFileSync(jwks, JSON.stringify({ keys: [publicKey.export({ format: 'jwk' })] }))
+    const provide = claims => jwt.sign(claims, privateKey, { algorithm: 'ES256', expiresIn: '1h' })
+    // This app's tokens are the answers that it gives for them.
+    const app = createServer((request, response) => response.end(Buffer.from(request.headers.authorization.slice('Bearer '.length), 'hex')))
+    await once(app.listen(0, '127.0.0.1'), 'listening')
+    defer(t, () => { app.close() })
+    const ways = [
+      [['--keys', keys], sign],
+      [['--jwks', jwks], provide],
+      [['--jwks', jwks, '--claims', 'sync'], ({ sync_messages, sync_edit, ...rest }) => provide({ sync: { ...rest, edit: sync_edit, messages: sync_messages } })],
+      [['--auth-url', `http://127.0.0.1:${app.address().port}`], claims => Buffer.from(JSON.stringify(claims)).toString('hex')],
+    ]
+    const statuses = async (daemon, token) => {
+      const listenTo = path => new Backend(daemon, token).request('GET', `${path}?wait=0`)
+      const answers = [await trySend(daemon, 'yjs/a', { payload: 'a' }, token), await listenTo('messages/yjs/a'), await listenTo('messages')]
+      return answers.map(({ status, body }) => /--messages.*sync_messages/.test(body.detail) ? `${status} with advice` : status)
+    }
+    const [served, advised] = [[204, 200, 200], Array(3).fill('403 with advice')]
+    for (const [flags, issue] of ways) {
+      const daemon = await Daemon.start(t, ...flags)
+      for (const [claims, expected] of [
+        [{ write: ['yjs/a'] }, advised],
+        [{ write: ['*'] }, advised],
+        [{ write: ['*'], sync_messages: 'true' }, advised],
+        [{ write: ['yjs/a'], sync_messages: true }, served],
+        [{ sync_edit: ['yjs/a'], sync_messages: true }, [204, 200, 403]],
+        [{ read: ['yjs/a'], sync_messages: true }, [403, 403, 403]],
+      ]) {
+        assert.deepEqual(await statuses(daemon, issue(claims)), expected, `${flags} ${JSON.stringify(claims)}`)
+      }
+    }
+
+    const daemon = await Daemon.start(t, '--keys', keys)
+    const issue = (...flags) => offline('access-token', '--keys', keys, ...flags).trim()
+    assert.deepEqual(await statuses(daemon, issue('--write', 'yjs/a')), advised)
+    for (const flag of ['--messages', '--admin', '--daemon']) assert.deepEqual(await statuses(daemon, issue('--write', 'yjs/a', flag)), served, flag)
+    assert.throws(() => issue('--read', 'yjs/a', '--messages'), /--write or --edit/)
   })
 
   test('a revoked client gets none', async t => {
@@ -291,7 +337,7 @@ describe('stateless messages', { concurrency: 3 }, () => {
 
   test('bad requests are refused with their cause', async t => {
     const daemon = await Daemon.start(t, '--keys', keys)
-    const root = sign({ sub: 'root', write: ['*'] })
+    const root = sign({ sub: 'root', write: ['*'], sync_messages: true })
     await new Backend(daemon, root).put('yjs/deleted', { map: { a: 1 } })
     await new Backend(daemon, root).succeed('DELETE', 'doc/yjs/deleted')
     const read = (path, token = root) => new Backend(daemon, token).request('GET', path)

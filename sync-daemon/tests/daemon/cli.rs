@@ -279,7 +279,7 @@ fn wrong_usage_is_explained() {
         (&["frob"], 2, "unrecognized subcommand"),
         (&["put", "a", "novalue"], 2, "not of the form name=value"),
         (&["run", "--config", "/no/such/file"], 1, "cannot read the configuration file /no/such/file"),
-        (&["run", "--listen", "0.0.0.0:0", "--data-dir", "/tmp"], 1, "--insecure"),
+        (&["run", "--listen", "0.0.0.0:0", "--data-dir", "/tmp"], 1, "--no-auth"),
         (&["run", "--peer", "host:nonsense", "--print-config"], 1, "not a valid peer address"),
         (&["run", "--listen", "localhost:7999", "--print-config"], 0, ""),
         (&["run", "--listen", "7999"], 2, "expected an IP address and a port"),

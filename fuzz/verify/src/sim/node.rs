@@ -7,7 +7,7 @@ use std::time::Duration;
 use crdt::doc::{AnyDoc, Value};
 use crdt::sync::{DocId, OpenError};
 use crdt::{Doc, Replicated, VersionVector};
-use sync_daemon::{Event, Peer, PeerConfig, PeerError};
+use sync_daemon::{Event, Peer, PeerConfig, PeerError, PeerOptions};
 use tokio::sync::broadcast;
 
 use super::deletion;
@@ -37,7 +37,9 @@ pub(crate) async fn life(i: usize, peers: Vec<usize>, ledger: Shared) -> turmoil
         max_drift: Duration::MAX, // clocks show anything, and all is to be everywhere in the end
         ..PeerConfig::new(&name(i))
     };
-    let peer = match Peer::start(config).await {
+    let mut options = PeerOptions::default();
+    options.auth.no_auth = true;
+    let peer = match Peer::start_with(config, options).await {
         Ok(peer) => peer,
         // On a disk that fails nothing starts; its machine loses power soon, and this life ends.
         Err(_) if ledger.borrow().failing.contains(&i) => std::future::pending().await,

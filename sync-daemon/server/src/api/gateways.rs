@@ -56,7 +56,7 @@ pub(crate) async fn connect_hocuspocus(request: Request) -> Response {
     let (admission, hub) = (request.admission().clone(), Arc::clone(&request.gateways().hub));
     let authenticator = request.services().authenticator.clone();
     let login = hocuspocus::Login::new(authenticator, request.forwarded(), request.caller().clone());
-    let granted = if login.is_required() { Granted::default() } else { Granted::everything() };
+    let granted = request.granted().cloned().unwrap_or_default();
     request.upgrade(granted, |socket| async move {
         let (ws, wire) = open(socket).await;
         hocuspocus::serve(ws, wire, documents, rooms, hub, login, admission).await;

@@ -5,7 +5,8 @@ mod origin;
 use std::net::{IpAddr, SocketAddr};
 
 use hyper::header::{self, HeaderMap};
-use sync_daemon_engine::net::address::{Target, split_port};
+use sync_daemon_engine::net::address::{Target, is_loopback, split_port};
+use sync_daemon_services::auth::reports_remote_client;
 
 use origin::{Origin, Pattern};
 
@@ -122,13 +123,12 @@ fn host(headers: &HeaderMap) -> Option<(&str, Option<u16>)> {
 /// Whether a request comes from this machine, and shows no sign of a proxy.
 pub(super) fn is_local(address: SocketAddr, headers: &HeaderMap) -> bool {
     let is_local_name = |name: &str| {
-        let address = name.parse::<IpAddr>().map(|address| address.to_canonical());
-        name.eq_ignore_ascii_case("localhost")
-            || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
+        is_loopback(name) || name.parse::<IpAddr>().is_ok_and(|it| it.to_canonical().is_unspecified())
     };
     address.ip().to_canonical().is_loopback()
         && host(headers).is_some_and(|(name, _)| is_local_name(name))
         && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name))
+        && !reports_remote_client(headers)
 }
 
 /// The name in a host as people type it, which may have a scheme and a port.

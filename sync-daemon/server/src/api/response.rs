@@ -92,6 +92,9 @@ pub(super) fn stopping() -> Response {
 pub(crate) fn unauthorized(denied: Denied) -> Response {
     if denied.is_temporary() {
         return retry_after(1, &format!("{denied}\n"));
+    } else if denied == Denied::Remote {
+        // After a 401, the client would ask its user for a token, and none would help.
+        return problem(StatusCode::FORBIDDEN, "remote_client", format!("{denied}\n"));
     }
     let mut response = text(StatusCode::UNAUTHORIZED, &format!("{denied}\n"));
     response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));

@@ -40,6 +40,8 @@ struct Inner {
     backend: Option<Arc<Backend>>,
     /// Whether the backend is asked about signed tokens too.
     asks_about_signed: bool,
+    /// Whether the operator has chosen to serve other machines without authentication.
+    no_auth: bool,
     leeway: Duration,
     revocations: Revocations,
 }
@@ -58,6 +60,9 @@ impl Authenticator {
             return Err(invalid("--clock-leeway", "it can be at most one hour"));
         }
         let providers = Providers::new(options, authority, data_dir, metrics)?;
+        if options.no_auth && (keys.is_some() || providers.is_some() || options.auth_url.is_some()) {
+            return Err(invalid("--no-auth", "it contradicts --keys, --issuer, --jwks and --auth-url"));
+        }
         if options.ask_backend && (options.auth_url.is_none() || keys.is_none() && providers.is_none()) {
             return Err(invalid(
                 "--ask-backend",
@@ -75,6 +80,7 @@ impl Authenticator {
             providers,
             backend,
             asks_about_signed,
+            no_auth: options.no_auth,
             leeway,
             revocations,
         })))
@@ -126,7 +132,13 @@ impl Authenticator {
 
     /// What a [`check`](Self::check) needs of a request. `query` has the parameters that are meant for the app's backend.
     pub fn forwarded(&self, headers: &HeaderMap, query: &str) -> Forwarded {
-        if self.has_backend() { Forwarded::new(headers, query) } else { Forwarded::default() }
+        if self.has_backend() {
+            Forwarded::new(headers, query)
+        } else if self.is_required() || self.0.no_auth {
+            Forwarded::default()
+        } else {
+            Forwarded::through_proxies(headers)
+        }
     }
 
     /// Returns the permissions of a client that shows this token in this request. They cover at least
@@ -139,7 +151,7 @@ impl Authenticator {
     ) -> BoxFuture<'a, Result<Granted, Denied>> {
         Box::pin(async move {
             if !self.is_required() {
-                return Ok(Granted::everything());
+                return if forwarded.is_remote { Err(Denied::Remote) } else { Ok(Granted::everything()) };
             }
             let token = token.filter(|token| !token.is_empty());
             let granted = self.identify(token, forwarded, question).await?;

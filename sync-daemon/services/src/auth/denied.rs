@@ -15,6 +15,11 @@ pub enum Denied {
     /// The daemon requires a token, and the client has sent none.
     #[error("an access token is required")]
     NoToken,
+    /// The daemon has no authentication, and its operator has not chosen to serve other machines that way.
+    #[error(
+        "a proxy reports a remote client, and the daemon has no authentication: run it with --keys, or with --no-auth"
+    )]
+    Remote,
     /// None of the daemon's keys has signed it.
     #[error("the access token is not signed by any of this daemon's keys")]
     Unknown,
@@ -77,6 +82,7 @@ impl Denied {
     pub fn cause(&self) -> &'static str {
         match self {
             Denied::NoToken => "no_token",
+            Denied::Remote => "remote",
             Denied::Unknown | Denied::UnknownKey(_) | Denied::Algorithm(_) => "bad_signature",
             Denied::Expired => "expired",
             Denied::Early => "not_yet_valid",

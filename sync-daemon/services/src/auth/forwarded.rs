@@ -1,4 +1,4 @@
-//! [`Forwarded`]: the parts of a client's request that the app's backend gets to see.
+//! [`Forwarded`]: what a check of credentials needs of a client's request, besides its token.
 
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
@@ -6,9 +6,14 @@ use percent_encoding::{CONTROLS, utf8_percent_encode};
 /// The header with the query of the client's URL.
 pub(super) const QUERY: HeaderName = HeaderName::from_static("sync-query");
 
-/// The cookies, the origin and the query of a request, as headers for the backend.
+/// The parts of a request that outlive it, for the checks that a connection needs later.
 #[derive(Default)]
-pub struct Forwarded(HeaderMap);
+pub struct Forwarded {
+    /// The cookies, the origin and the query, as headers for the app's backend.
+    headers: HeaderMap,
+    /// Whether the client is refused because a proxy reports it as remote.
+    pub(super) is_remote: bool,
+}
 
 impl Forwarded {
     /// The copies do not keep the request's buffer alive.
@@ -24,15 +29,20 @@ impl Forwarded {
         // Servers disagree about the bytes of a header that are not ASCII.
         let query = HeaderValue::try_from(utf8_percent_encode(query, CONTROLS).to_string());
         copies.extend(query.ok().filter(|query| !query.is_empty()).map(|query| (QUERY, query)));
-        Forwarded(copies)
+        Forwarded { headers: copies, is_remote: false }
+    }
+
+    /// For a daemon that serves only its own machine.
+    pub(super) fn through_proxies(headers: &HeaderMap) -> Self {
+        Forwarded { is_remote: super::reports_remote_client(headers), ..Forwarded::default() }
     }
 
     /// Whether the backend might recognize the client without a token: by a cookie, or by a parameter of its own.
     pub fn may_identify(&self) -> bool {
-        self.0.contains_key(header::COOKIE) || self.0.contains_key(QUERY)
+        self.headers.contains_key(header::COOKIE) || self.headers.contains_key(QUERY)
     }
 
     pub(super) fn headers(&self) -> &HeaderMap {
-        &self.0
+        &self.headers
     }
 }

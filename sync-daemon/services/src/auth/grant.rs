@@ -66,13 +66,20 @@ pub struct Rights {
     #[serde(rename = "sync_metrics")]
     #[serde(deserialize_with = "is_true", skip_serializing_if = "std::ops::Not::not")]
     pub metrics: bool,
+    /// Whether the holder may send and receive stateless messages as the backend of the Yjs rooms that it may write.
+    /// Operators and daemons may do so anyway.
+    #[serde(rename = "sync_messages")]
+    #[serde(deserialize_with = "is_true", skip_serializing_if = "std::ops::Not::not")]
+    pub messages: bool,
 }
 
 impl Rights {
     /// The rights of an operator.
-    pub const ADMIN: Rights = Rights { admin: true, metrics: false };
+    pub const ADMIN: Rights = Rights { admin: true, metrics: false, messages: false };
     /// The right to read the metrics, and no other.
-    pub const METRICS: Rights = Rights { admin: false, metrics: true };
+    pub const METRICS: Rights = Rights { admin: false, metrics: true, messages: false };
+    /// The right of a backend to the stateless messages of its rooms, and no other.
+    pub const MESSAGES: Rights = Rights { admin: false, metrics: false, messages: true };
 }
 
 /// An app may use a claim of the same name for something else, so other values than `true` are ignored.

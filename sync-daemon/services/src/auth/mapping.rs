@@ -51,8 +51,9 @@ impl Mapping {
     pub(super) fn apply(&self, claims: &Claims) -> Result<Statement, Denied> {
         let registered = ["sub", "exp", "nbf"].map(|name| Some((name.to_owned(), claims.get(name)?.clone())));
         let registered: Map<_, _> = registered.into_iter().flatten().collect();
+        let is_set = |name: &str| self.find(claims.all(), name) == Some(&Value::Bool(true));
         // Apps use claims such as `admin` for their own purposes, so these count only where the operator has said so.
-        let has = |name| self.location.is_some() && self.find(claims.all(), name) == Some(&Value::Bool(true));
+        let has = |name: &str| self.location.is_some() && is_set(name);
         let prefix = if self.location.is_some() { "" } else { "sync_" };
         let separate = |right: &str| self.documents(claims, right, &format!("{prefix}{right}"));
         Ok(Statement {
@@ -68,7 +69,11 @@ impl Mapping {
                 list: separate("list")?,
                 delete: separate("delete")?,
             },
-            rights: Rights { admin: has("admin"), metrics: has("metrics") },
+            rights: Rights {
+                admin: has("admin"),
+                metrics: has("metrics"),
+                messages: is_set(&format!("{prefix}messages")),
+            },
         })
     }
 

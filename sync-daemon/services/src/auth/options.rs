@@ -38,9 +38,9 @@ pub struct AuthOptions {
     pub required_claims: Vec<String>,
     /// How long a token is accepted before its `nbf` and after its `exp`; at most one hour.
     pub clock_leeway: Duration,
-    /// Where the provider's tokens have the claims `read`, `write`, `daemon`, `admin` and `metrics`: the name or the dotted path
-    /// of an object, a prefix that ends in `/` or `:`, or `.` for the top level. By default only `read` and `write` count, at
-    /// the top level.
+    /// Where the provider's tokens have the claims `read`, `write`, `messages`, `daemon`, `admin` and `metrics`: the name or the
+    /// dotted path of an object, a prefix that ends in `/` or `:`, or `.` for the top level. By default only `read`, `write`
+    /// and `sync_messages` count, at the top level.
     pub claims: Option<String>,
     /// Documents that every user of the provider may read, as in a [`Grant`](crate::auth::Grant). A claim in braces, such as
     /// `{sub}` or `{org.teams}`, stands for each of its values.
@@ -53,6 +53,9 @@ pub struct AuthOptions {
     pub auth_url: Option<String>,
     /// Whether the backend is also asked when a signed token does not allow something by itself.
     pub ask_backend: bool,
+    /// Lets anyone on other machines read and write every document. Unless this is set, a peer without authentication
+    /// refuses a listen address or public URL beyond loopback, and every client that a proxy reports as remote.
+    pub no_auth: bool,
 }
 
 impl AuthOptions {

@@ -51,11 +51,34 @@ fn checking_the_configuration_reads_the_certificates() {
     }
 }
 
+/// `--insecure`, which a daemon behind a TLS proxy needs, also waived authentication.
 #[test]
-fn a_public_url_needs_authentication() {
-    let (dir, file) = (TempDir::new().unwrap(), "public-url = 'https://example.com/crdt'");
-    assert!(print(&dir, &["--check-config"], &[], file).unwrap_err().1.contains("--insecure"));
-    assert!(print(&dir, &["--check-config", "--insecure"], &[], file).is_ok());
+fn authentication_and_tls_are_waived_separately() {
+    let dir = TempDir::new().unwrap();
+    std::fs::write(dir.path().join("secret"), KEY).unwrap();
+    let (public, proxied) = ("listen = '0.0.0.0:7'", "public-url = 'https://example.com/crdt'");
+    for (file, flags, refusal) in [
+        ("", "", None),
+        ("public-url = 'http://localhost:5173/crdt'", "", None),
+        (public, "", Some("allow it with --no-auth")),
+        (public, "--insecure", Some("allow it with --no-auth")),
+        (public, "--no-auth", Some("allow it with --insecure")),
+        (public, "--keys=secret", Some("allow it with --insecure")),
+        (public, "--no-auth --insecure", None),
+        (public, "--keys=secret --insecure", None),
+        (proxied, "", Some("through --public-url")),
+        (proxied, "--insecure", Some("allow it with --no-auth")),
+        (proxied, "--no-auth", None),
+        (proxied, "--keys=secret", None),
+        ("no-auth = true", "--keys=secret", Some("contradicts")),
+    ] {
+        let args = Vec::from_iter(flags.split_whitespace().chain(["--check-config"]));
+        match (print(&dir, &args, &[], file), refusal) {
+            (Ok(_), None) => {}
+            (Err((_, error)), Some(cause)) if error.contains(cause) => {}
+            (outcome, _) => panic!("{file} {flags}: {outcome:?}"),
+        }
+    }
 }
 
 #[test]
@@ -171,7 +194,7 @@ fn values_are_taken_as_people_type_them() {
 
     // All interfaces are refused unless the daemon is protected.
     let (_, error) = run(at_home(&dir, &["run", "--in-memory", "--listen", ":0"])).unwrap_err();
-    assert!(error.contains("--insecure"), "{error}");
+    assert!(error.contains("--no-auth"), "{error}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use crdt::sync::{DocId, Interest, Kind};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
+use sync_daemon_engine::access::Granted;
 use sync_daemon_engine::net::budget::Budget;
 
 use super::message_stream::MessageStream;
@@ -41,6 +42,7 @@ struct Message {
 /// `POST /v1/messages/NAME`: sends a stateless message to the clients of a room. It counts as an edit.
 pub(crate) async fn send_message(mut request: Request) -> Handled {
     let doc = writable_doc(&request)?;
+    check_backend(&request)?;
     check_room(&request, &doc).await?;
     let mut permit = body::WRITES.permit();
     let Message { payload, connection, subject, except } = request.json(MAX_BODY, &mut permit).await?;
@@ -61,6 +63,7 @@ pub(crate) async fn listen_to_room(request: Request) -> Handled {
         let reason = "you may read it, but receiving the messages of its clients takes the right to write";
         return Err(Box::new(request.forbid(StatusCode::FORBIDDEN, reason)));
     }
+    check_backend(&request)?;
     check_room(&request, &doc).await?;
     let name = doc.name();
     listen(&request, name.as_str(), Interest::one(name.clone())).await
@@ -82,6 +85,7 @@ pub(crate) async fn listen_to_rooms(request: Request) -> Handled {
         let reason = format!("the access token may not write and list any room under {prefix}");
         return Err(Box::new(request.forbid(StatusCode::FORBIDDEN, &reason)));
     }
+    check_backend(&request)?;
     if rooms.meet(&request.documents().config().interest) == Interest::default() {
         let reason = "this daemon carries none of these rooms; ask another daemon";
         return Err(Box::new(problem(StatusCode::MISDIRECTED_REQUEST, "not_carried", reason)));
@@ -104,6 +108,16 @@ pub(crate) async fn get_presence(request: Request) -> Handled {
     // This comes second, because a member of a fleet gets the states only after it has begun to follow the room.
     let awareness = Rooms::awareness(request.documents(), &doc).await.map_err(Problem::from)?;
     Ok(response::json(json!({"connections": connections, "awareness": awareness}).to_string(), &BUDGET))
+}
+
+/// Refuses a mere editor, whose messages the clients of a room could not tell from those of their backend.
+fn check_backend(request: &Request) -> Result<(), Box<Response>> {
+    if request.granted().is_ok_and(Granted::may_exchange_messages) {
+        return Ok(());
+    }
+    let reason = "only a backend may send or receive a room's messages; issue its token with \
+                  `sync-daemon access-token --write ROOMS --messages`, or with the claim `sync_messages: true`";
+    Err(Box::new(request.forbid(StatusCode::FORBIDDEN, reason)))
 }
 
 /// Refuses a document that Yjs clients cannot open. A room need not exist yet.

@@ -55,6 +55,10 @@ pub(crate) struct TokenArgs {
     /// Grant deleting of documents that the holder may edit. Can be repeated
     #[arg(long, value_name = "PATTERN")]
     delete: Vec<String>,
+    /// Allow the holder to send and receive stateless messages as the backend of the Yjs rooms that it may write.
+    /// --admin and --daemon include this
+    #[arg(long)]
+    messages: bool,
     /// Allow the holder to connect as a daemon. Without --read or --write, this grants access to all
     /// documents
     #[arg(long)]
@@ -95,8 +99,11 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
             );
         }
     }
+    if args.messages && grant.write.is_empty() && separate.edit.is_empty() {
+        bail!("--messages applies to the rooms that the token may write: name them with --write or --edit");
+    }
     let mut rights = Rights::default();
-    (rights.admin, rights.metrics) = (args.admin, args.metrics);
+    (rights.admin, rights.metrics, rights.messages) = (args.admin, args.metrics, args.messages);
     grant.exp = args.lifetime.map(|lifetime| wall_clock_ms() / 1_000 + lifetime.as_secs());
     if !args.keys.exists() {
         create_key_file(&args.keys)

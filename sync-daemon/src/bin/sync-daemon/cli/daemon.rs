@@ -41,9 +41,6 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         }
         config => config?,
     };
-    if args.checks_config() || !args.prints_config() {
-        config.refuse_open_proxy()?;
-    }
     if args.checks_config() {
         for warning in config.values.warnings() {
             output::errln!("warning: {warning}");

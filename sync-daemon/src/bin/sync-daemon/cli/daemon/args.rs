@@ -241,8 +241,8 @@ pub(super) struct Settings {
     /// a connected user. It overrides --strict-authors, for example after a restore. Can be repeated
     #[arg(long, value_name = "PREFIX", env = "SYNC_ALLOW_RELAY", value_delimiter = ',', help_heading = SECURITY)]
     pub(super) allow_relay: Vec<String>,
-    /// Allow a non-loopback --listen address without authentication (anyone can read and write all documents)
-    /// or without TLS (traffic is not encrypted), and --public-url without authentication
+    /// Allow a non-loopback --listen address without TLS, such as behind a proxy that has it. The daemon's traffic is not
+    /// encrypted. This does not waive authentication
     #[arg(long, help_heading = SECURITY)]
     pub(super) insecure: bool,
 
@@ -271,7 +271,7 @@ pub(super) struct Settings {
 }
 
 /// Parses an IP address with a port. `localhost` stands for 127.0.0.1, and no address for all interfaces,
-/// which the daemon refuses unless it is protected or runs with `--insecure`.
+/// which the daemon refuses unless it has both authentication and TLS, or flags that waive them.
 fn listen_address(text: &str) -> Result<SocketAddr, String> {
     let text = text.trim().to_ascii_lowercase();
     let address = match text.split_once(':') {

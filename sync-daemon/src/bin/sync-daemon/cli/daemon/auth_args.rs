@@ -43,8 +43,8 @@ pub(super) struct AuthArgs {
     /// Let every user of the provider delete these documents, if the user may edit them. Can be repeated
     #[arg(long, value_name = "PATTERN", env = "SYNC_GRANT_DELETE", value_delimiter = ',')]
     grant_delete: Vec<String>,
-    /// Where the provider's tokens have the claims read, write, daemon, admin and metrics: an object such as
-    /// app_metadata.sync, a prefix that ends in / or :, or . for the top level [default: only read and write,
+    /// Where the provider's tokens have the claims read, write, messages, daemon, admin and metrics: an object such as
+    /// app_metadata.sync, a prefix that ends in / or :, or . for the top level [default: only read, write and sync_messages,
     /// at the top level]
     #[arg(long, value_name = "PATH", env = "SYNC_CLAIMS")]
     claims: Option<String>,
@@ -59,6 +59,10 @@ pub(super) struct AuthArgs {
     /// Also ask --auth-url whenever a signed token does not allow something by itself, and tell it the token's claims
     #[arg(long, env = "SYNC_ASK_BACKEND")]
     ask_backend: bool,
+    /// Let anyone on other machines read and write all documents. Otherwise a daemon without authentication refuses a
+    /// non-loopback --listen or --public-url, and every client that a proxy reports as remote
+    #[arg(long, env = "SYNC_NO_AUTH")]
+    no_auth: bool,
 }
 
 impl AuthArgs {
@@ -108,6 +112,7 @@ impl AuthArgs {
         auth.clock_leeway = self.clock_leeway.unwrap_or_default();
         auth.auth_url.clone_from(&self.auth_url);
         auth.ask_backend = self.ask_backend;
+        auth.no_auth = self.no_auth;
         Ok(())
     }
 }

@@ -46,19 +46,6 @@ impl Config {
         Ok(Config { values, settings, peer, options })
     }
 
-    /// A daemon behind a proxy listens on loopback, but is as exposed as one on a public address.
-    pub(super) fn refuse_open_proxy(&self) -> anyhow::Result<()> {
-        let Config { peer, options, .. } = self;
-        let has_authentication =
-            peer.keys.is_some() || options.auth.has_provider() || options.auth.auth_url.is_some();
-        if options.public_url.is_some() && !has_authentication && !peer.insecure {
-            bail!(
-                "with --public-url, anyone could read and write all documents; add --keys, --issuer, --jwks or --auth-url, or allow it with --insecure"
-            );
-        }
-        Ok(())
-    }
-
     /// Refuses a data directory that could not be created, because it or one of its parents is a file.
     pub(super) fn check_data_dir(&self) -> anyhow::Result<()> {
         let existing = self.peer.data_dir.iter().flat_map(|dir| dir.ancestors()).find(|path| path.exists());
