@@ -3,6 +3,7 @@
 mod connection;
 mod dialed;
 mod handshake;
+mod holders;
 pub(crate) mod mesh;
 mod names;
 mod rotation;
@@ -30,6 +31,7 @@ pub(crate) use connection::Connector;
 use connection::Order;
 use dialed::Dialed;
 pub(crate) use handshake::Handshake;
+pub(crate) use holders::Holders;
 pub use mesh::Search;
 pub(crate) use rotation::Rotation;
 use saved::SavedPeers;
@@ -182,6 +184,9 @@ impl Peers {
         has_met_daemon: Arc<AtomicBool>,
     ) -> Self {
         let Initial { dialer, members, saved } = initial;
+        if let Some(holders) = &connector.handshake.holders {
+            holders.listen(lanes.neighbours());
+        }
         let dialed = Dialed::start(members, connector, supervisor);
         Peers(Arc::new(Inner {
             dialer,
@@ -250,6 +255,14 @@ impl Peers {
         self.dialer().set_token(token);
         self.0.dialed.connector().events.clear_turned_away();
         self.0.dialed.order_all(order);
+        self.announce_holder();
+    }
+
+    fn announce_holder(&self) {
+        // An app may set its token on a thread without a runtime, and nobody dials it.
+        if let Some((identity, runtime)) = self.identity().zip(tokio::runtime::Handle::try_current().ok()) {
+            runtime.spawn(holders::announce(identity, self.0.lanes.neighbours().clone()));
+        }
     }
 
     /// How often the app has [resumed](Self::resume).
@@ -294,9 +307,15 @@ impl Peers {
         self.0.mesh.get()?.upgrade()
     }
 
-    /// What this daemon shows to the members of its mesh when they dial it.
+    /// What this daemon shows to the daemons that dial it.
     pub fn identity(&self) -> Option<Identity> {
-        self.mesh()?.identity()
+        let handshake = &self.0.dialed.connector().handshake;
+        Some(Identity {
+            token: self.dialer().token()?,
+            address: handshake.address.clone(),
+            is_closed_member: handshake.requires_tokens && self.mesh().is_some(),
+            verifier: handshake.verifier.clone()?,
+        })
     }
 
     /// Begins to look for members that carry other documents than this daemon; `None` without a mesh.
@@ -322,10 +341,15 @@ impl Peers {
     pub async fn add(&self, address: &str) -> Result<bool, ReconfigureError> {
         let member = Member::parse(address, Source::Added)?;
         self.dialer().prepare(&member.target)?;
+        let holders = self.0.dialed.connector().handshake.holders.clone();
         let add = move |members: &mut Vec<Member>| {
             let is_new = members.iter().all(|other| other.target != member.target);
             if is_new && members.len() >= MAX_PEERS {
                 return Err(ReconfigureError::TooManyPeers);
+            }
+            if let Some(holders) = holders.filter(|_| is_new) {
+                // The operator vouches for whoever is at the address now.
+                holders.forget(&member.target.status().url);
             }
             members.extend(is_new.then_some(member));
             Ok(is_new)
@@ -407,6 +431,7 @@ impl Peers {
         self.dialer().replace(&dialer);
         if has_new_token {
             self.0.dialed.order_all(Order::Connect);
+            self.announce_holder();
             if let Some(mesh) = self.mesh() {
                 mesh.renew_links();
             }

@@ -5,7 +5,7 @@
 //!
 //! | credentials | checked by | with |
 //! |---|---|---|
-//! | a JSON Web Token (RFC 7519) signed with a shared secret | `keys` | `key_file`, `grant`, `separate_rights` |
+//! | a JSON Web Token (RFC 7519) signed with a key of the key file | `keys` | `key`, `key_file`, `possession`, `grant`, `separate_rights` |
 //! | a token of an identity provider | `provider` | `key_cache`, `key_set`, `discovery`, `mapping`, `pattern` |
 //! | any other token, cookies or a query | `backend`, which asks the app | `forwarded`, `endpoint`, `question`, `consultation` |
 //!
@@ -22,6 +22,7 @@ mod discovery;
 mod endpoint;
 mod forwarded;
 mod grant;
+mod key;
 mod key_cache;
 mod key_file;
 mod key_set;
@@ -29,6 +30,7 @@ mod keys;
 mod mapping;
 mod options;
 mod pattern;
+mod possession;
 mod provider;
 mod proxies;
 mod question;
@@ -51,8 +53,8 @@ pub use denied::Denied;
 pub use forwarded::Forwarded;
 pub(crate) use grant::interest;
 pub use grant::{BadGrant, Grant, Rights};
+use key::KeyId;
 use key_set::PublicKey;
-use keys::KeyId;
 pub use keys::{BadKeys, Keys};
 pub use options::{AuthOptions, Jwks};
 pub use proxies::reports_remote_client;

@@ -6,6 +6,7 @@ import { Site } from './support/mesh.mjs'
 
 const RELEASED = process.env.RELEASED_DAEMON
 assert.ok(RELEASED, 'set RELEASED_DAEMON to the path of a released daemon')
+Site.sharesSecrets = true
 
 async function joinReleased(t, name, seed, grant) {
   const site = await Site.create(t, name, grant)

@@ -53,6 +53,8 @@ test('daemons/sites.md sets up three sites with TLS, and shuts one out', { skip:
     '#> CONVERGED: 3 daemons…',
     'sync-daemon get notes/late --to wss://localhost:7423',
     '#> error: …no such document…',
+    'echo "files at the sites with the signing key: $(grep -rlF -f keys hub shop-* | wc -l)"',
+    '#> files at the sites with the signing key: 0',
     'kill $(jobs -p); wait',
   ].join('\n').replaceAll('hub.example', 'localhost'))
 

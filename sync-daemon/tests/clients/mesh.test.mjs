@@ -342,13 +342,30 @@ describe('the token of a member', { concurrency: 3 }, () => {
     await a.untilLists('hub', 'b!')
   })
 
-  test('is reported if it is revoked at a seed, which keeps syncing', async t => {
-    const hub = await Site.join(t, 'hub')
-    const shop = await Site.join(t, 'shop', hub, { flags: ['--only', 'notes/'] })
-    await shop.untilLists('hub')
-    await hub.succeed('revoke', '--user', 'hub')
-    await shop.until('warns', async () => /hub is revoked, but keeps syncing/.test((await shop.status()).mesh_problems.join()))
+  test('is proved to a limited site, which so outlasts its seed', async t => {
+    const [hub, other] = await startMesh(t, 'other')
+    const shop = await Site.join(t, 'shop', hub, { grant: LIMITED })
+    await untilOffered(shop, other)
+    await hub.daemon.stop('SIGKILL')
+    await other.backend.put('notes/a', {})
+    await shop.untilHas('notes/a')
   })
+
+  for (const at of ['the seed', 'another member']) {
+    test(`shuts out a seed that is revoked at ${at}`, async t => {
+      const [hub, a, b] = await startMesh(t, 'a', 'b')
+      for (const [from, to] of [[a, b], [b, a]]) await from.until('is linked', () => from.linkTo(to))
+      await (at === 'the seed' ? hub : a).succeed('revoke', '--user', 'hub')
+      for (const site of [a, b]) {
+        await site.until('refuses the seed', async () => /has been revoked/.test((await site.status()).peers[0].error))
+      }
+      await hub.backend.put('late/hub', {})
+      await a.backend.put('late/a', {})
+      await b.untilHas('late/a')
+      await sleep(REDIALS_MS)
+      assert.deepEqual([await hub.find('late/a'), await a.find('late/hub'), await b.find('late/hub')], [404, 404, 404])
+    })
+  }
 
   test('is shown whole if a provider has signed it, but not to a limited site', async t => {
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })

@@ -7,11 +7,10 @@ import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import jwt from 'jsonwebtoken'
 import { Backend } from './support/backend.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { Database } from './support/database.mjs'
-import { OLD_KEY, Site } from './support/mesh.mjs'
+import { Site, signToken } from './support/mesh.mjs'
 import { offline } from './support/samples.mjs'
 import { skip } from './support/servers.mjs'
 import { until } from './support/wait.mjs'
@@ -105,7 +104,7 @@ describe('a deleted prefix', { concurrency: 2 }, () => {
     await hub.start('--only', 'teams/', '--only', 'shops/7/')
     await hub.backend.put('teams/acme/a', {})
     const attempt = async (grant, prefix) => {
-      const backend = new Backend(hub.daemon, jwt.sign({ sub: 'ada', ...grant }, OLD_KEY))
+      const backend = new Backend(hub.daemon, signToken({ sub: 'ada', ...grant }))
       return (await backend.request('DELETE', `docs?prefix=${prefix}`)).status
     }
     const all = { write: ['*'] }

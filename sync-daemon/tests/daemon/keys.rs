@@ -41,6 +41,27 @@ fn a_public_key_is_refused_by_both_commands() {
 }
 
 #[tokio::test]
+async fn a_daemon_with_the_public_half_accepts_tokens_and_its_file_signs_none() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let token = run(dir, &["access-token", "--keys", "keys", "--read", "*"]).unwrap();
+    let public = run(dir, &["public-key", "--keys", "keys"]).unwrap();
+    assert!(sign(dir, &public, &[]).unwrap_err().contains("can only verify tokens"));
+
+    let file = dir.join("keys.pub");
+    std::fs::write(&file, &public).unwrap();
+    let daemon = Process::start(dir, free_address(), &["--keys", file.to_str().unwrap()]).await;
+    let ask =
+        |token: &str| run(dir, &["status", "--to", &daemon.address.to_string(), "--access-token", token]);
+    ask(&token).unwrap();
+    let of_other = run(dir, &["access-token", "--keys", "other", "--read", "*"]).unwrap();
+    assert!(ask(&of_other).unwrap_err().contains("not signed by any"));
+
+    std::fs::write(dir.join("shared"), KEY).unwrap();
+    assert!(run(dir, &["public-key", "--keys", "shared"]).unwrap_err().contains("has no public half"));
+}
+
+#[tokio::test]
 async fn the_audience_is_checked_before_and_after_a_reload() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

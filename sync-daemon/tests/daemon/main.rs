@@ -57,6 +57,7 @@ mod released_store;
 mod reload;
 mod reporting;
 mod retention;
+mod revoked_peers;
 mod slow_lines;
 mod slow_member;
 mod sockets;

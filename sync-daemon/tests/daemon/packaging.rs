@@ -72,6 +72,7 @@ async fn the_example_configuration_starts_a_daemon_with_tls_and_keys() {
     let authority = Some(file("cert.pem", &certified.cert.pem()).into());
     file("key.pem", &certified.signing_key.serialize_pem());
     let keys = file("keys", &Keys::generate().unwrap());
+    file("keys.pub", &run(&["public-key", "--keys", &keys]));
     file("peer-token", &run(&["access-token", "--daemon", "--keys", &keys]));
 
     // The settings that are commented out are valid too. Their peers are not dialed.

@@ -5,7 +5,8 @@
 //! the probe, whose secret is the signature that this key gives the token. Only the holders of the token or of the key know
 //! that signature.
 //!
-//! A daemon that leaves the token to a provider or a backend gives no proof. A refusal has to be enough then.
+//! A daemon that leaves the token to a provider or a backend gives no proof. A refusal has to be enough then. The same holds
+//! for a token of an Ed25519 key, except that a daemon without the key that it names answers with an empty list of proofs.
 
 use data_encoding::BASE64URL_NOPAD;
 use ring::hmac;

@@ -37,7 +37,7 @@ use crate::members::{self, Members};
 use crate::metrics::Metrics;
 use crate::net::greeting::Greeting;
 use crate::net::tls::Authorities;
-use crate::peers::{Connector, Handshake, Initial, Peers, Rotation};
+use crate::peers::{Connector, Handshake, Holders, Initial, Peers, Rotation};
 use crate::prefixes::{KnownPrefixes, all_records};
 use crate::quota::{Quota, Quotas};
 use crate::store_handle::StoreHandle;
@@ -202,7 +202,7 @@ impl Launch {
         Launch { requires_tokens, ..self }
     }
 
-    /// Sets what checks the members of a mesh that this daemon dials.
+    /// Sets what checks the daemons that this daemon dials.
     pub fn with_verifier(self, verifier: Arc<dyn Verifier>) -> Self {
         Launch { verifier: Some(verifier), ..self }
     }
@@ -312,8 +312,17 @@ impl Launch {
                 cluster: greeting.cluster(),
             });
             let streams = Streams::new(greeting.clone(), lanes.downgrade(), sockets.clone());
+            let holders = verifier.clone().filter(|_| settings.role == Role::Daemon);
+            let holders = holders.map(|verifier| Holders::new(verifier, storage.as_ref()));
             let connector = Connector {
-                handshake: Handshake { dialer: peers.dialer.clone(), greeting, requires_tokens, verifier },
+                handshake: Handshake {
+                    dialer: peers.dialer.clone(),
+                    greeting,
+                    requires_tokens,
+                    verifier,
+                    holders,
+                    address: node_config.address.clone(),
+                },
                 changed: Arc::default(),
                 longest_pause: settings.dial_backoff_max,
                 lanes: lanes.downgrade(),

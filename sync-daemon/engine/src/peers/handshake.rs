@@ -8,8 +8,9 @@ use sync_daemon_store::platform;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Error;
 
+use super::holders::{Evidence, Holders};
 use crate::access::belonging::{PROBE, PROOFS, Probe};
-use crate::access::identity::{self, CHALLENGE, SHOWN, Verifier, WANTS_TOKEN};
+use crate::access::identity::{self, ADDRESS, CHALLENGE, Holder, SHOWN, Verifier, WANTS_HOLDER, WANTS_TOKEN};
 use crate::access::{AccessToken, Granted};
 use crate::conn::Pipe;
 use crate::dial::{self, Dialer, Upgraded};
@@ -22,10 +23,11 @@ const IS_OPEN: &str = "the peer accepts connections without a valid access token
 const HAS_OTHER_KEYS: &str = "the peer has no key that has signed this daemon's access token; \
     it belongs to another cluster, or the token is outdated";
 const IS_REVOKED: &str = "its access token or its user has been revoked";
+const PEER_IS_REVOKED: &str = "the peer's access token or its user has been revoked; \
+    if another daemon has taken over its address, run `sync-daemon peers remove` and `peers add`";
 const SHOWS_NO_TOKEN: &str =
     "it shows no access token; it has none, lacks --mesh, or needs an upgrade to release 0.6.0";
 const WITHHOLDS_TOKEN: &str = "it shows no access token, as happens if the dialer's own token is limited";
-const IS_UNPROVED: &str = "it has not proved that one of the dialer's keys has signed its access token";
 const IS_LIMITED: &str = "its access token does not let it write all documents as a daemon";
 const IS_ANOTHER: &str = "another daemon answers at its address";
 
@@ -54,7 +56,7 @@ impl Failure {
 /// Why an address is dialed, from which follows how far the daemon there is trusted.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Expected<'a> {
-    /// The operator has named it, and so vouches for it.
+    /// The operator has named it, and so vouches for it until its daemon is revoked.
     Configured,
     /// This member of the mesh offers it.
     Member(&'a Daemon),
@@ -68,6 +70,10 @@ pub(crate) struct Handshake {
     pub(crate) requires_tokens: bool,
     /// Only an engine that runs without its services has none.
     pub(crate) verifier: Option<Arc<dyn Verifier>>,
+    /// An app has none, because it gets no revocations.
+    pub(crate) holders: Option<Holders>,
+    /// The address that this daemon offers, which may be empty.
+    pub(crate) address: String,
 }
 
 impl Handshake {
@@ -80,7 +86,7 @@ impl Handshake {
         let mut headers = HeaderMap::new();
         own.write(&mut headers);
         let ((mut ws, answer), granted) = match expected {
-            Expected::Configured => (self.connect_configured(target, headers).await?, Granted::everything()),
+            Expected::Configured => self.connect_configured(target, headers).await?,
             Expected::Member(member) => self.connect_member(target, headers, member).await?,
         };
         ws.get_mut().grant(granted);
@@ -88,11 +94,53 @@ impl Handshake {
         Ok(ws)
     }
 
-    async fn connect_configured(&self, target: &Target, headers: HeaderMap) -> Result<Upgraded, Failure> {
-        if self.requires_tokens && !target.allows_open() {
-            self.probe(target.clone(), headers.clone()).await?;
+    /// Also returns what the peer may do, which is everything until it is revoked.
+    async fn connect_configured(
+        &self,
+        target: &Target,
+        mut headers: HeaderMap,
+    ) -> Result<(Upgraded, Granted), Failure> {
+        let probes = self.requires_tokens && !target.allows_open();
+        let uses_tokens = self.requires_tokens || self.dialer.token().is_some();
+        let Some((verifier, holders)) =
+            self.verifier.as_deref().zip(self.holders.as_ref()).filter(|_| uses_tokens)
+        else {
+            if probes {
+                self.probe(target.clone(), headers.clone()).await?;
+            }
+            return Ok((self.upgrade_with_token(target, headers).await?, Granted::everything()));
+        };
+        let url = target.status().url;
+        let unreadable =
+            |cause| Failure::Other(format!("cannot read whose token the peer has: {cause}"), None);
+        holders.load(&url).await.map_err(unreadable)?;
+        headers.insert(WANTS_HOLDER, HeaderValue::from_static("1"));
+
+        if probes {
+            let (challenge, answer) = self.probe_with_challenge(target, headers.clone()).await?;
+            if let Some(shown) = shown_in(&answer) {
+                // A member of release 0.6.0 does not say which address its proof is for.
+                let address = answer.get(ADDRESS).and_then(|it| it.to_str().ok()).unwrap_or(&url);
+                let is_here = Target::parse(address).is_ok_and(|it| it.http_base() == target.http_base());
+                let evidence = match verifier.check_proof(shown, &identity::message(address, &challenge)) {
+                    Ok(_) if is_here => Evidence::Proof,
+                    Ok(_) => Evidence::ProofFromElsewhere,
+                    // Its token may be meant for another daemon that it dials itself, or have expired.
+                    Err(_) => Evidence::Word,
+                };
+                holders.note(&url, verifier.holder_in(shown), evidence);
+            }
         }
-        self.upgrade_with_token(target, headers).await
+        if holders.is_shut_out(&url) {
+            return Err(refused(PEER_IS_REVOKED));
+        }
+
+        let upgraded = self.upgrade_with_token(target, headers).await?;
+        if let Some(holder) = Holder::read(&upgraded.1) {
+            holders.note(&url, holder, Evidence::Word);
+        }
+        let granted = holders.granted(&url);
+        if granted.is_withdrawn() { Err(refused(PEER_IS_REVOKED)) } else { Ok((upgraded, granted)) }
     }
 
     /// Also returns what the member may do.
@@ -133,17 +181,25 @@ impl Handshake {
         &self,
         verifier: &dyn Verifier,
         target: &Target,
-        mut headers: HeaderMap,
+        headers: HeaderMap,
         member: &Daemon,
     ) -> Result<Granted, Failure> {
+        let (challenge, answer) = self.probe_with_challenge(target, headers).await?;
+        let shown = shown_in(&answer).ok_or_else(|| refused(SHOWS_NO_TOKEN))?;
+        admit(verifier.check_proof(shown, &identity::message(&member.address, &challenge)))
+    }
+
+    /// Returns the challenge and the headers of the answer.
+    async fn probe_with_challenge(
+        &self,
+        target: &Target,
+        mut headers: HeaderMap,
+    ) -> Result<(String, HeaderMap), Failure> {
         let challenge = format!("{:016x}{:016x}", platform::new_number(), platform::new_number());
         if let Ok(value) = HeaderValue::try_from(&challenge) {
             headers.insert(CHALLENGE, value);
         }
-        let answer = self.probe(target.clone(), headers).await?;
-        let shown = shown_in(&answer).ok_or_else(|| refused(SHOWS_NO_TOKEN))?;
-        let token = identity::complete(verifier, shown, &member.address, &challenge);
-        admit(verifier, &token.ok_or_else(|| refused(IS_UNPROVED))?).await
+        Ok((challenge, self.probe(target.clone(), headers).await?))
     }
 
     /// Sends this daemon's token, and gets that of the member in return.
@@ -157,7 +213,7 @@ impl Handshake {
         headers.insert(WANTS_TOKEN, HeaderValue::from_static("1"));
         let (ws, answer) = self.upgrade_with_token(target, headers).await?;
         let token = shown_in(&answer).ok_or_else(|| refused(WITHHOLDS_TOKEN))?;
-        let granted = admit(verifier, token).await?;
+        let granted = admit(verifier.check(token).await)?;
         Ok(((ws, answer), granted))
     }
 
@@ -212,9 +268,11 @@ fn shown_in(answer: &HeaderMap) -> Option<&str> {
 }
 
 /// What the token of a dialed member grants. One with a limited token must not get this daemon's, and dials in instead.
-async fn admit(verifier: &dyn Verifier, token: &str) -> Result<Granted, Failure> {
-    let granted =
-        verifier.check(token).await.map_err(|cause| refused(&format!("it is not admitted: {cause}")))?;
+fn admit(checked: Result<Granted, String>) -> Result<Granted, Failure> {
+    let granted = checked.map_err(|cause| refused(&format!("it is not admitted: {cause}")))?;
+    if granted.is_withdrawn() {
+        return Err(refused(IS_REVOKED));
+    }
     if identity::is_full_member(&granted) { Ok(granted) } else { Err(refused(IS_LIMITED)) }
 }
 

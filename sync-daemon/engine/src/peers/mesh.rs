@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::{Connector, Peers};
-use crate::access::identity::{Identity, is_full_member};
+use crate::access::identity::is_full_member;
 use crate::members::{Daemon, Directory, Failure, Members, Offered};
 use crate::neighbours::Neighbour;
 use crate::net::address::Target;
@@ -135,12 +135,6 @@ impl Driver {
         }
     }
 
-    /// What this member shows when it is dialed. An open daemon shows nothing, because anybody can dial it.
-    pub(crate) fn identity(&self) -> Option<Identity> {
-        let token = self.peers.dialer().token().filter(|_| self.requires_tokens())?;
-        Some(Identity::new(token, &self.address))
-    }
-
     /// A reload may have mended this daemon's certificate or its token, so the members that have failed try again.
     pub(crate) fn renew_offer(&self) {
         self.reloads.fetch_add(1, Ordering::Relaxed);
@@ -175,14 +169,17 @@ impl Driver {
         }
     }
 
-    /// A warning for each member that is revoked but still connected, as a configured peer can be.
+    /// A warning for each member that is revoked but still connected, which happens if another has not heard of that.
     pub(crate) fn revoked_members(&self) -> Vec<String> {
         let Some(verifier) = &self.connector().handshake.verifier else { return Vec::new() };
         let is_revoked = |daemon: &&Daemon| {
             verifier.trust_until_revoked(daemon.user.as_deref(), daemon.token_id.as_deref()).is_withdrawn()
         };
         let warning = |daemon: &Daemon| {
-            format!("{} is revoked, but keeps syncing with each daemon that has it as a --peer", daemon.name)
+            format!(
+                "{} is revoked, but keeps syncing with a member that has not heard of that, or runs release 0.6.0",
+                daemon.name
+            )
         };
         self.members.read(|directory| directory.connected().filter(is_revoked).map(warning).collect())
     }
@@ -332,7 +329,8 @@ impl Driver {
 
     fn tell_table(&self) {
         let verifier = self.connector().handshake.verifier.as_ref();
-        let token_id = verifier.zip(self.peers.dialer().token()).and_then(|(it, token)| it.token_id(&token));
+        let token = self.peers.dialer().token();
+        let token_id = verifier.zip(token).and_then(|(it, token)| it.holder_in(&token.to_string()).token_id);
         let current = Told { offer: self.own_offer(), token_id, failures: self.failures_to_tell() };
         let mut told = lock(&self.told);
         if told.as_ref() != Some(&current) {

@@ -69,7 +69,7 @@ pub(super) async fn connect(request: Request) -> Response {
     let mut answer = HeaderMap::new();
     own.write(&mut answer);
     if let Some(identity) = request.services().peers.identity() {
-        identity.answer_upgrade(request.headers(), &granted, &mut answer);
+        identity.answer_upgrade(request.headers(), &granted, &mut answer).await;
     }
     let mut response = request.upgrade(granted, move |socket| async move {
         socket.wire().agree(terms);

@@ -7,9 +7,7 @@ use std::time::Duration;
 use crdt::sync::Role;
 use futures_util::future::BoxFuture;
 use hyper::HeaderMap;
-use jsonwebtoken::Algorithm;
-use ring::hmac;
-use sync_daemon_engine::access::{Granted, Withdrawable, belonging};
+use sync_daemon_engine::access::{Granted, Withdrawable};
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_engine::tasks::Tasks;
 use sync_daemon_store::error::StartError;
@@ -175,19 +173,23 @@ impl Authenticator {
         if holder.is_withdrawn() { Err(Denied::Revoked) } else { Ok(granted.depending_on(holder)) }
     }
 
-    /// The [proofs](belonging) for a daemon's probe. There are none if more than the keys could accept its token.
+    /// The [proofs](sync_daemon_engine::access::belonging) for a daemon's probe. There are none if more than the keys could
+    /// accept its token.
     pub fn proofs(&self, probe: &str) -> Option<String> {
-        let signatures = self.signatures_of(probe).filter(|_| !self.has_backend())?;
-        Some(
-            Vec::from_iter(signatures.iter().map(|signature| belonging::proof(signature.as_ref(), probe)))
-                .join(","),
-        )
+        self.keys().filter(|_| !self.has_backend())?.proofs(probe)
     }
 
-    /// The signature that each shared key would give a token; `None` without keys, or for a token of another kind.
-    pub(super) fn signatures_of(&self, token: &str) -> Option<Vec<hmac::Tag>> {
-        let token = Jwt::parse(token).filter(|token| token.algorithm() == Some(Algorithm::HS256))?;
-        Some(self.0.keys.as_ref()?.signatures(&token))
+    pub(super) fn keys(&self) -> Option<&Keys> {
+        self.0.keys.as_ref()
+    }
+
+    /// The permissions in a token that has a [proof](super::possession) in the place of its signature. If it is revoked,
+    /// they have ended already.
+    pub(super) fn check_proved(&self, shown: &str, message: &[u8]) -> Result<Granted, Denied> {
+        let (keys, token) = self.keys().zip(Jwt::parse(shown)).ok_or(Denied::Unknown)?;
+        let granted = keys.verify_proof(&token, message, self.0.leeway)?.granted;
+        let holder = self.0.revocations.holder(&granted, Some(shown));
+        Ok(granted.depending_on(holder))
     }
 
     /// A token that a known key has signed is accepted or refused here. Everything else is up to the backend.
@@ -225,12 +227,11 @@ impl Authenticator {
 
     async fn verify(&self, token: &str) -> Result<Verified, Denied> {
         let token = Jwt::parse(token).ok_or(Denied::Unknown)?;
-        match (&self.0.keys, &self.0.providers) {
-            (Some(keys), _) if token.algorithm() == Some(Algorithm::HS256) => {
-                keys.verify(&token, self.0.leeway)
-            }
-            (_, Some(providers)) => providers.check(&token).await,
-            (_, None) => Err(Denied::Unknown),
+        let by_keys = self.keys().map_or(Err(Denied::Unknown), |keys| keys.verify(&token, self.0.leeway));
+        let is_for_keys = self.keys().is_some() && Keys::is_meant_by(&token);
+        match (by_keys, &self.0.providers) {
+            (Err(Denied::Unknown), Some(providers)) if !is_for_keys => providers.check(&token).await,
+            (by_keys, _) => by_keys,
         }
     }
 }

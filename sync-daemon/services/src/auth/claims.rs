@@ -35,6 +35,10 @@ impl<'a> Jwt<'a> {
         self.signed
     }
 
+    pub(super) fn signature(&self) -> Option<Vec<u8>> {
+        BASE64URL_NOPAD.decode(self.signature.as_bytes()).ok()
+    }
+
     pub(super) fn header(&self, name: &str) -> Option<&Value> {
         self.header.get(name)
     }

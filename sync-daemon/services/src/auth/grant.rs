@@ -164,4 +164,7 @@ pub enum BadGrant {
     /// The names are too long for a token.
     #[error("a token can have at most 8 KiB: use a common prefix followed by * instead of many names")]
     TooLong,
+    /// The keys are only public halves, or have all been removed.
+    #[error("these keys can only verify tokens: sign with the key file that has the private key")]
+    NoPrivateKey,
 }

@@ -1,7 +1,8 @@
-//! The text of a key file: which lines are secrets, which are comments, and which must never be used as secrets.
+//! The text of a key file: which lines are keys, which are comments, and which must never be used as secrets.
 
 use data_encoding::{BASE64_NOPAD, HEXLOWER_PERMISSIVE};
 
+use super::key::{self, PUBLIC_DER};
 use super::keys::{BadKeys, MIN_KEY_BYTES};
 
 /// Text that identifies a kind of public material anywhere in a line. Each is too long, or has too much punctuation, to
@@ -29,7 +30,8 @@ const MARKERS: [(&str, &[&str]); 5] = [
     ),
     ("part of a JSON Web Key", &["\"kty\"", "\"keys\"", "\"x5c\""]),
     ("an XML key or certificate", &["<RSAKeyValue", "X509Certificate>"]),
-    ("a public key", &["did:key:"]),
+    // The second starts every public Ed25519 key, which counts as a key only if it is alone in its line.
+    ("a public key", &["did:key:", "MCowBQYDK2VwAyEA"]),
 ];
 
 /// The same, for text at the start of a line.
@@ -41,7 +43,7 @@ const PREFIXES: [(&str, &[&str]); 2] = [
 /// The length of an X25519 public key in the format of `age`.
 const AGE_RECIPIENT: usize = 62;
 
-/// Returns the secrets of a key file, in order.
+/// Returns the secrets and the public Ed25519 keys of a key file, in order.
 pub(super) fn secrets(text: &str) -> Result<Vec<&str>, BadKeys> {
     // Files that were concatenated can have a byte order mark in any line.
     let lines = text.lines().flat_map(|line| line.split('\r')).map(crdt_input::trim);
@@ -66,8 +68,11 @@ fn is_comment(line: &str) -> bool {
     line.starts_with('#') || is_prose || is_ruler
 }
 
-/// Says what a line is, if it is evidently something that other people know.
+/// Says what a line is, if it is evidently something that other people know, and would be taken for a secret.
 fn public_material(line: &str) -> Option<&'static str> {
+    if key::decode(PUBLIC_DER, line).is_some() {
+        return None;
+    }
     let marked = MARKERS.iter().find(|(_, markers)| markers.iter().any(|marker| line.contains(marker)));
     let prefixed =
         PREFIXES.iter().find(|(_, prefixes)| prefixes.iter().any(|prefix| line.starts_with(prefix)));
@@ -169,6 +174,8 @@ mod tests {
             for pem in [key.public_key_pem(), certificate.pem()] {
                 let body: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
                 let hex = HEXLOWER.encode(&BASE64.decode(body.as_bytes()).unwrap());
+                let is_key = key::decode(PUBLIC_DER, &body).is_some();
+                let body = if is_key { format!("key = {body}") } else { body };
                 samples.extend([body, hex, BASE64.encode(pem.as_bytes()), format!("{pem:?}"), pem]);
             }
             // The header of a private key would be a key that everyone knows.

@@ -1,38 +1,34 @@
-//! [`Keys`]: the shared secrets that sign and verify access tokens with HMAC-SHA-256.
+//! [`Keys`]: the Ed25519 keys and shared secrets that sign and verify access tokens.
 
 use std::str::FromStr;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
-use data_encoding::BASE64URL_NOPAD;
-use jsonwebtoken::{Algorithm, DecodingKey};
+use jsonwebtoken::Algorithm;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::Deserialize;
-use sync_daemon_engine::access::AccessToken;
+use sync_daemon_engine::access::{AccessToken, belonging};
 use thiserror::Error;
 
 use super::claims::Jwt;
+use super::key::{self, Key, KeyId, NAME_PREFIX, PRIVATE_DER, PUBLIC_DER};
 use super::{
     BadGrant, Denied, Grant, MAX_TOKEN, Rights, SeparateRights, Signer, Statement, Verified, key_file,
 };
 
 /// The minimum length of a key, in bytes, which is that of the signature (RFC 7518, section 3.2).
 pub(super) const MIN_KEY_BYTES: usize = 32;
-/// The header of the tokens that are signed here. No other algorithm is accepted.
-const HEADER: &[u8] = br#"{"alg":"HS256"}"#;
 /// The maximum number of names and prefixes in a token.
 const MAX_NAMES: usize = 256;
 
-/// Identifies a key without revealing it.
-pub(super) type KeyId = [u8; 32];
-
-/// The secrets that sign and verify tokens: one per line, at least 32 bytes each, used exactly as written. The first one signs,
-/// and all of them verify. To rotate a key, add a new one at the top and remove the old one when its tokens have expired. To
+/// The keys that sign and verify tokens, one per line. A line is an Ed25519 key as [`generate`](Self::generate) makes it, the
+/// [public half](Self::public_half) of one, or a shared secret of at least 32 bytes. The first key that can sign does so, and
+/// all of them verify. To rotate a key, add a new one at the top and remove the old one when its tokens have expired. To
 /// revoke a key's tokens, remove it at once.
 ///
-/// Lines that start with `#` are comments. White space around a key and a byte order mark are ignored. Text that other people
-/// know, such as a public key or a certificate, is [refused](BadKeys::NotSecret).
+/// Lines that start with `#` are comments. White space around a key and a byte order mark are ignored. Other text that
+/// people know, such as an SSH key or a certificate, is [refused](BadKeys::NotSecret).
 ///
 /// ```
 /// use sync_daemon::Keys;
@@ -45,13 +41,6 @@ pub(super) type KeyId = [u8; 32];
 pub struct Keys {
     keys: Arc<RwLock<Vec<Key>>>,
     audiences: Arc<[String]>,
-}
-
-#[derive(Clone, Debug)]
-struct Key {
-    key: hmac::Key,
-    verifies: DecodingKey,
-    id: KeyId,
 }
 
 /// An error in a key file.
@@ -83,17 +72,8 @@ impl FromStr for Keys {
     type Err = BadKeys;
 
     fn from_str(text: &str) -> Result<Self, BadKeys> {
-        let key = |secret: &str| {
-            let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
-            let mut id = [0; 32];
-            id.copy_from_slice(hmac::sign(&key, b"which key it is").as_ref());
-            Ok(Key {
-                key,
-                verifies: DecodingKey::from_secret(secret.as_bytes()).map_err(|_| BadKeys::None)?,
-                id,
-            })
-        };
-        let keys = key_file::secrets(text)?.into_iter().map(key).collect::<Result<_, _>>()?;
+        let lines: Option<Vec<_>> = key_file::secrets(text)?.into_iter().map(Key::of_line).collect();
+        let keys = lines.ok_or(BadKeys::None)?.concat();
         Ok(Keys { keys: Arc::new(RwLock::new(keys)), audiences: Arc::default() })
     }
 }
@@ -105,7 +85,7 @@ impl Keys {
 
     /// Whether the key with this id is still in use.
     pub(super) fn contains(&self, id: &KeyId) -> bool {
-        self.all().iter().any(|key| key.id == *id)
+        self.all().iter().any(|key| key.id() == *id)
     }
 
     /// Sets the name by which tokens address this service in their `aud` claim (RFC 7519, section 4.1.3). A token with that
@@ -161,7 +141,7 @@ impl Keys {
         self.keys.write().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// Generates a key, as a line for a key file.
+    /// Generates a private Ed25519 key, as a line for a key file.
     ///
     /// # Errors
     /// If the system's random number generator fails.
@@ -170,7 +150,30 @@ impl Keys {
         SystemRandom::new()
             .fill(&mut key)
             .map_err(|_| std::io::Error::other("the system's random number generator failed"))?;
-        Ok(BASE64URL_NOPAD.encode(&key))
+        Ok(key::encode(PRIVATE_DER, &key))
+    }
+
+    /// The text of a key file that verifies the tokens of these keys, but cannot sign any. It is `None` if one of them is a
+    /// shared secret, which has no such half.
+    ///
+    /// ```
+    /// # use sync_daemon::{Grant, Keys};
+    /// let private: Keys = Keys::generate()?.parse()?;
+    /// let public: Keys = private.public_half().ok_or("a shared secret")?.parse()?;
+    /// assert!(public.sign(&Grant::default()).is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn public_half(&self) -> Option<String> {
+        let (all, mut lines) = (self.all(), Vec::new());
+        let mut keys = all.iter();
+        while let Some(next) = keys.next() {
+            let Key::Ed25519 { public, private } = next else { return None };
+            lines.push(key::encode(PUBLIC_DER, public));
+            if private.is_some() {
+                keys.next(); // the same line as a shared secret
+            }
+        }
+        Some(lines.join("\n"))
     }
 
     /// Signs a token. It gets the time of issue (`iat`), and a unique id (`jti`) by which it can be revoked.
@@ -203,24 +206,60 @@ impl Keys {
             return Err(BadGrant::TooMany);
         }
         separate.with(grant, rights)?;
-        let parts = [HEADER.to_vec(), grant.to_claims(separate, rights, self.audience())];
-        let signed = parts.map(|json| BASE64URL_NOPAD.encode(&json)).join(".");
-        let all = self.all();
-        let Some(Key { key, .. }) = all.first() else { return Ok(AccessToken::from(&*signed)) };
-        let signature = BASE64URL_NOPAD.encode(hmac::sign(key, signed.as_bytes()).as_ref());
-        let token = format!("{signed}.{signature}");
+        let claims = grant.to_claims(separate, rights, self.audience());
+        let token = self.all().iter().find_map(|key| key.sign(&claims)).ok_or(BadGrant::NoPrivateKey)?;
         if token.len() > MAX_TOKEN { Err(BadGrant::TooLong) } else { Ok(AccessToken::from(&*token)) }
     }
 
-    /// The signature that each key would give a token.
-    pub(super) fn signatures(&self, token: &Jwt<'_>) -> Vec<hmac::Tag> {
-        self.all().iter().map(|key| hmac::sign(&key.key, token.signed().as_bytes())).collect()
+    /// Whether a token is of a kind that no identity provider signs.
+    pub(super) fn is_meant_by(token: &Jwt<'_>) -> bool {
+        let name = token.header("kid").and_then(|name| name.as_str());
+        token.algorithm() == Some(Algorithm::HS256) || name.is_some_and(|name| name.starts_with(NAME_PREFIX))
+    }
+
+    /// Whether a token is left to these keys, although they may refuse it.
+    pub(super) fn decide_on(&self, token: &Jwt<'_>) -> bool {
+        Keys::is_meant_by(token) || self.all().iter().any(|key| key.has_signed(token))
+    }
+
+    /// The [proofs](belonging) for a daemon's probe; `None` if these keys cannot rule its token out.
+    pub(super) fn proofs(&self, probe: &str) -> Option<String> {
+        let token = Jwt::parse(probe).filter(Keys::is_meant_by)?;
+        let all = self.all();
+        if token.algorithm() != Some(Algorithm::HS256) {
+            // A public key cannot compute the signature that a proof needs. It can only say that the token names another key.
+            let name = token.header("kid")?;
+            return (!all.iter().filter_map(Key::name).any(|own| *name == own)).then(String::new);
+        }
+        let prove = |key: &Key| {
+            let Key::Secret { key, .. } = key else { return None };
+            Some(belonging::proof(hmac::sign(key, token.signed().as_bytes()).as_ref(), probe))
+        };
+        Some(Vec::from_iter(all.iter().filter_map(prove)).join(","))
     }
 
     /// Verifies a token and returns what it allows.
     pub(super) fn verify(&self, token: &Jwt<'_>, leeway: Duration) -> Result<Verified, Denied> {
-        let has_signed = |key: &&Key| token.is_signed_by(&key.verifies, Algorithm::HS256);
-        let by = self.all().iter().find(has_signed).map(|key| key.id).ok_or(Denied::Unknown)?;
+        self.verify_by(|key| key.has_signed(token), token, leeway)
+    }
+
+    /// The same for a token that has a [proof](super::possession) for this message in the place of its signature.
+    pub(super) fn verify_proof(
+        &self,
+        shown: &Jwt<'_>,
+        message: &[u8],
+        leeway: Duration,
+    ) -> Result<Verified, Denied> {
+        self.verify_by(|key| key.has_signed_proved(shown, message), shown, leeway)
+    }
+
+    fn verify_by(
+        &self,
+        has_signed: impl Fn(&Key) -> bool,
+        token: &Jwt<'_>,
+        leeway: Duration,
+    ) -> Result<Verified, Denied> {
+        let by = self.all().iter().find(|key| has_signed(key)).map(Key::id).ok_or(Denied::Unknown)?;
         let claims = token.claims()?;
         token.check_purpose(&claims)?;
         claims.check_times()?;
@@ -241,6 +280,7 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use crdt::sync::Access;
+    use data_encoding::BASE64URL_NOPAD;
     use sync_daemon_engine::access::Granted;
 
     use super::*;
@@ -255,8 +295,12 @@ mod tests {
     const KEY: &str = "0123456789abcdef0123456789abcdef";
 
     fn token(header: &str, claims: &str) -> String {
+        token_with_secret(KEY, header, claims)
+    }
+
+    fn token_with_secret(secret: &str, header: &str, claims: &str) -> String {
         let signed = [header, claims].map(|part| BASE64URL_NOPAD.encode(part.as_bytes())).join(".");
-        let key = hmac::Key::new(hmac::HMAC_SHA256, KEY.as_bytes());
+        let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         format!("{signed}.{}", BASE64URL_NOPAD.encode(hmac::sign(&key, signed.as_bytes()).as_ref()))
     }
 
@@ -371,6 +415,41 @@ mod tests {
         });
         keys.replace(&new.parse().unwrap());
         assert!(of_old.has_expired() && !of_new.has_expired());
+    }
+
+    #[test]
+    fn a_public_half_verifies_tokens_and_signs_none() {
+        let line = Keys::generate().unwrap();
+        let private: Keys = line.parse().unwrap();
+        let public_line = private.public_half().unwrap();
+        let public: Keys = public_line.parse().unwrap();
+        let granted = public.check(&private.sign(&Grant::default()).unwrap().to_string()).unwrap();
+        assert_eq!(public.sign(&Grant::default()), Err(BadGrant::NoPrivateKey));
+        assert_eq!(public.public_half().as_ref(), Some(&public_line));
+        assert_eq!(format!("{line}\n{KEY}").parse::<Keys>().unwrap().public_half(), None);
+
+        for header in [r#"{"alg":"HS256"}"#, r#"{"alg":"EdDSA"}"#] {
+            let token = token_with_secret(&public_line, header, "{}");
+            assert!(public.check(&token).is_err() && private.check(&token).is_err(), "{header}");
+        }
+        let of_backend = token_with_secret(&line, r#"{"alg":"HS256"}"#, "{}");
+        assert!(private.check(&of_backend).is_ok() && public.check(&of_backend).is_err());
+
+        assert!(!granted.has_expired());
+        public.replace(&Keys::generate().unwrap().parse().unwrap());
+        assert!(granted.has_expired());
+    }
+
+    #[test]
+    fn an_ed25519_key_and_token_of_another_library_are_read() {
+        let private: Keys =
+            "MC4CAQAwBQYDK2VwBCIEIEdD2y5Y5v3EFOxrfd0sFmmljIhWozK/jO3YNqfjc166".parse().unwrap();
+        assert_eq!(
+            private.public_half().unwrap(),
+            "MCowBQYDK2VwAyEAxqKGd0ezIw4UqguPXovm7ZS974lUolQ+9tUOtMDybgI="
+        );
+        let made = "eyJhbGciOiJFZERTQSJ9.eyJkYWVtb24iOnRydWV9.j30A3fP5LUhMmpfwOra8h5DZdqLZJGlcNdENIwl58cqa5klT-C4KbXWr7g1cSeR1HwfEJIhW6JnEDsdx3DqWCw";
+        assert!(private.check(made).unwrap().access().daemon);
     }
 
     #[test]

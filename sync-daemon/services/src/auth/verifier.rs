@@ -1,20 +1,25 @@
-//! Lets the engine check the members of a mesh that it dials, by the same rules as those that dial in.
+//! Lets the engine check the daemons that it dials, by the same rules as those that dial in.
 
 use futures_util::future::BoxFuture;
-use sync_daemon_engine::access::identity::Verifier;
+use sync_daemon_engine::access::identity::{Holder, Verifier};
 use sync_daemon_engine::access::{AccessToken, Granted};
 
+use super::claims::Jwt;
 use super::revocations::{Target, TokenFacts};
-use super::{Authenticator, Forwarded, Question};
+use super::{Authenticator, Forwarded, Question, possession};
 
 impl Verifier for Authenticator {
     fn has_keys_for(&self, token: &AccessToken) -> bool {
-        self.signatures_of(&token.to_string()).is_some()
+        let token = token.to_string();
+        self.keys().zip(Jwt::parse(&token)).is_some_and(|(keys, token)| keys.decide_on(&token))
     }
 
-    fn signatures(&self, token: &str) -> Vec<Vec<u8>> {
-        let signatures = self.signatures_of(token).unwrap_or_default();
-        signatures.iter().map(|signature| signature.as_ref().to_vec()).collect()
+    fn prove(&self, token: &AccessToken, message: &[u8]) -> Option<String> {
+        possession::prove(&Jwt::parse(&token.to_string())?, message)
+    }
+
+    fn check_proof(&self, shown: &str, message: &[u8]) -> Result<Granted, String> {
+        self.check_proved(shown, message).map_err(|denied| denied.to_string())
     }
 
     fn check<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Granted, String>> {
@@ -25,12 +30,15 @@ impl Verifier for Authenticator {
         })
     }
 
-    fn token_id(&self, token: &AccessToken) -> Option<String> {
-        match TokenFacts::of(&token.to_string()) {
+    fn holder_in(&self, token: &str) -> Holder {
+        let claims = Jwt::parse(token).and_then(|token| token.claims().ok());
+        let user = claims.and_then(|claims| claims.get("sub")?.as_str().map(str::to_owned));
+        let token_id = match TokenFacts::of(token) {
             // The hash of any other token is that of a secret, which need not be a long one.
             TokenFacts { target: Target::TokenId(id), is_jwt: true, .. } => Some(id),
             _ => None,
-        }
+        };
+        Holder { user, token_id }
     }
 
     fn trust_until_revoked(&self, user: Option<&str>, token_id: Option<&str>) -> Granted {

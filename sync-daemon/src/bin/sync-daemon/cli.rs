@@ -105,6 +105,8 @@ enum Command {
     Lock(lock::Command),
     /// Create an access token for daemons that run with --keys
     AccessToken(access::TokenArgs),
+    /// Print the public half of a key file, with which a daemon can verify tokens but not sign any
+    PublicKey(access::PublicKeyArgs),
     #[command(flatten)]
     Versions(versions::Command),
     #[command(flatten)]
@@ -159,6 +161,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Dropped(command) => dropped::run(command).await,
         Command::Lock(command) => lock::run(command).await,
         Command::AccessToken(args) => access::token(args),
+        Command::PublicKey(args) => access::public_key(&args),
         Command::Versions(command) => versions::run(command).await,
         Command::Transfer(command) => transfer::run(command).await,
         Command::Backup(command) => backup::run(command).await,

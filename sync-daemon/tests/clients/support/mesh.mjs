@@ -1,5 +1,6 @@
-// Daemons that each have a key file and a token of their own, as the sites of a mesh do.
+// Daemons that each have public keys and a token of their own, as the sites of a mesh do.
 import { execFile } from 'node:child_process'
+import { createHash, createPrivateKey, createPublicKey, sign } from 'node:crypto'
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -14,7 +15,27 @@ export const NEW_KEY = 'the-second-signing-key-of-these-tests-012345678'
 const OPERATOR = { sub: 'operator', write: ['*'], sync_admin: true }
 const POLL_MS = 100
 
+/** The Ed25519 key that a text such as `OLD_KEY` stands for. */
+function privateKey(text) {
+  const key = Buffer.concat([Buffer.from('302e020100300506032b657004220420', 'hex'), createHash('sha256').update(text).digest()])
+  return createPrivateKey({ key, format: 'der', type: 'pkcs8' })
+}
+
+const publicLine = text => createPublicKey(privateKey(text)).export({ format: 'der', type: 'spki' }).toString('base64')
+
+/** A token for sites that have this key. `options` are those of jsonwebtoken. */
+export function signToken(claims, key = OLD_KEY, options = {}) {
+  const token = jwt.sign(claims, key, options)
+  if (Site.sharesSecrets) return token
+  // That library has no EdDSA, so only its claims are kept.
+  const signed = `${Buffer.from('{"alg":"EdDSA"}').toString('base64url')}.${token.split('.')[1]}`
+  return `${signed}.${sign(null, Buffer.from(signed), privateKey(key)).toString('base64url')}`
+}
+
 export class Site {
+  /** Whether all sites have shared secrets instead, which is all that release 0.6.0 reads. */
+  static sharesSecrets = false
+
   name
   daemon
   #folder
@@ -49,7 +70,7 @@ export class Site {
 
   /** A token with all rights. */
   get admin() {
-    return jwt.sign(OPERATOR, this.#keys[0])
+    return signToken(OPERATOR, this.#keys[0])
   }
 
   get backend() {
@@ -59,12 +80,12 @@ export class Site {
   /** The first key signs. */
   setKeys(...keys) {
     this.#keys = keys
-    this.#replace('keys', keys.join('\n'))
+    this.#replace('keys', (Site.sharesSecrets ? keys : keys.map(publicLine)).join('\n'))
   }
 
   /** Gives the site a new token for its links, and returns it. */
   setToken(grant, options) {
-    const token = jwt.sign({ daemon: true, sub: this.name, ...grant }, this.#keys[0], options)
+    const token = signToken({ daemon: true, sub: this.name, ...grant }, this.#keys[0], options)
     this.#replace('token', token)
     return token
   }

@@ -1,4 +1,4 @@
-//! The `access-token` command, and creating, reading and reloading the key file.
+//! The `access-token` and `public-key` commands, and creating, reading and reloading the key file.
 
 use std::convert::Infallible;
 use std::io::{self, Write};
@@ -30,11 +30,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
   # Read everything under news/ and write one document, for 12 hours
   sync-daemon access-token --keys keys --read "news/*" --write notes/a --for 12h
 
-Tokens are JSON Web Tokens (HS256). Your backend can issue them with any JWT library,
-using a line of the key file as the secret:
+Tokens are JSON Web Tokens. Your backend can issue them with any JWT library, using a line of
+the key file as the secret for HS256. Daemons that have only the public key need EdDSA instead.
   jwt.sign({ sub: 'ada', write: ['notes/ada/*'] }, key, { expiresIn: '12h' })"#)]
 pub(crate) struct TokenArgs {
-    /// Key file to sign with, the same as for `run --keys`. Created with a new key if it does not exist
+    /// Key file to sign with. Created with a new Ed25519 key if it does not exist
     #[arg(long, value_name = "FILE", env = "SYNC_KEYS")]
     keys: PathBuf,
     /// Grant read access to a document. A trailing * matches all names with that prefix. Can be repeated
@@ -105,14 +105,42 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
     let mut rights = Rights::default();
     (rights.admin, rights.metrics, rights.messages) = (args.admin, args.metrics, args.messages);
     grant.exp = args.lifetime.map(|lifetime| wall_clock_ms() / 1_000 + lifetime.as_secs());
-    if !args.keys.exists() {
-        create_key_file(&args.keys)
-            .with_context(|| format!("cannot create the key file {}", args.keys.display()))?;
-        errln!("created the key file {}; start your daemons with --keys {0}", args.keys.display());
-    }
-    let keys = read(&args.keys)?.with_audiences(&own_audiences(&args.audience));
+    let keys = read_or_create(&args.keys)?.with_audiences(&own_audiences(&args.audience));
     outln!("{}", keys.sign_with_separate(&grant, rights, &separate)?)?;
     Ok(super::SUCCESS)
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  # Keep `keys` on your own machine, and start each site with --keys keys.pub
+  sync-daemon public-key --keys keys > keys.pub")]
+pub(crate) struct PublicKeyArgs {
+    /// Key file that `access-token` signs with. Created with a new Ed25519 key if it does not exist
+    #[arg(long, value_name = "FILE", env = "SYNC_KEYS")]
+    keys: PathBuf,
+}
+
+pub(crate) fn public_key(args: &PublicKeyArgs) -> anyhow::Result<u8> {
+    let Some(lines) = read_or_create(&args.keys)?.public_half() else {
+        bail!(
+            "{} has a shared secret, which has no public half; name a new file to create an Ed25519 key, and sign the tokens with that",
+            args.keys.display()
+        );
+    };
+    outln!("# Public keys, which verify access tokens and cannot sign any\n{lines}")?;
+    Ok(super::SUCCESS)
+}
+
+fn read_or_create(path: &Path) -> anyhow::Result<Keys> {
+    if !path.exists() {
+        create_key_file(path).with_context(|| format!("cannot create the key file {}", path.display()))?;
+        errln!(
+            "created the key file {}, which can sign any token; start your daemons with --keys {0}, or with the output of `sync-daemon public-key --keys {0}`",
+            path.display()
+        );
+    }
+    read(path)
 }
 
 /// The audiences that flags name. An empty one is ignored, because templates expand unset variables to that.
@@ -198,13 +226,8 @@ mod tests {
             std::fs::File::options().append(true).open(&path).unwrap().set_modified(at).unwrap();
         };
         let [old, new] = [(); 2].map(|()| Keys::generate().unwrap());
-        let hmac = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, new.as_bytes());
-        let signs_with_new = |keys: &Keys| {
-            let token = keys.sign(&Grant::default()).unwrap().to_string();
-            let (signed, signature) = token.rsplit_once('.').unwrap();
-            signature
-                == data_encoding::BASE64URL_NOPAD.encode(ring::hmac::sign(&hmac, signed.as_bytes()).as_ref())
-        };
+        let of_new = new.parse::<Keys>().unwrap().public_half();
+        let signs_with_new = |keys: &Keys| keys.public_half() == of_new;
         let keys: Keys = old.parse().unwrap();
         write(&new);
         tokio::spawn(reload_on_change(path.clone(), keys.clone()));

@@ -68,6 +68,13 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
     for warning in config.values.warnings() {
         tracing::warn!("{warning}");
     }
+    if config.options.mesh
+        && config.peer.keys.as_ref().is_some_and(|keys| keys.sign(&Default::default()).is_ok())
+    {
+        tracing::warn!(
+            "whoever has this member's key file can sign any token; give it the output of `sync-daemon public-key` instead"
+        );
+    }
     for variable in config.values.empty_variables() {
         tracing::info!("ignoring {variable}, which is empty");
     }

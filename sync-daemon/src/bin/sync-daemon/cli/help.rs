@@ -23,7 +23,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "dropped",
         ],
     ),
-    ("devices and access", &["pair", "join", "share", "unpair", "access-token", "revoke"]),
+    ("devices and access", &["pair", "join", "share", "unpair", "access-token", "public-key", "revoke"]),
     ("backups and storage", &["backup", "restore", "import", "export", "verify", "compact", "new-identity"]),
     ("trying and testing", &["demo", "soak", "chaos"]),
 ];

@@ -216,7 +216,7 @@ pub(super) struct Settings {
     #[arg(value_parser = sync_daemon::internal::check_device_address, help_heading = PAIRING)]
     pub(super) pair_addresses: Vec<String>,
 
-    /// Require access tokens signed with a key in this file (see `access-token`). The file is reloaded when
+    /// Require access tokens signed with a key in this file (see `access-token` and `public-key`). It is reloaded when
     /// it changes; removing a key revokes its tokens [default: no authentication]
     #[arg(long, value_name = "FILE", env = "SYNC_KEYS", help_heading = SECURITY)]
     pub(super) keys: Option<PathBuf>,
