@@ -162,7 +162,8 @@ impl Dialer {
         self.state().credentials.access_token = token;
     }
 
-    pub(crate) fn token(&self) -> Option<AccessToken> {
+    /// The token that is shown to peers.
+    pub fn token(&self) -> Option<AccessToken> {
         self.state().credentials.access_token.clone()
     }
 

@@ -9,7 +9,8 @@
 //! 3. An ordinary link, limited to the documents that both are [`sharing`]. It also carries their [`control`] requests.
 //!
 //! [`dialing`] and [`accepting`] take these steps, [`device`] has what is known about one paired device, and [`saved`]
-//! keeps it. [`addresses`] and [`discovery`] supply the hints.
+//! keeps it. [`addresses`] and [`discovery`] supply the hints. [`unpairing`] ends a pairing, once [`remains`] finds no other
+//! path to the device.
 
 mod accepting;
 mod addresses;
@@ -25,6 +26,7 @@ mod invitations;
 mod key;
 mod record;
 mod registry;
+mod remains;
 mod request;
 mod revocations;
 mod saved;
@@ -33,6 +35,7 @@ mod sharing;
 #[cfg(not(feature = "simulation"))]
 mod tests;
 mod ticket;
+mod unpairing;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -64,6 +67,7 @@ pub use invitations::OpenTicket;
 use key::DeviceId;
 use record::Record;
 use registry::Registry;
+pub use remains::Remains;
 use saved::Saved;
 pub use saved::forget;
 pub use sharing::SharingChange;
@@ -196,6 +200,7 @@ impl Devices {
                 devices.port().await.map_err(|error| StartError::Links { reason: error.to_string() })?;
             }
             control::spawn(&devices);
+            devices.answer_what_remains();
             for device in paired {
                 devices.keep_linked(device);
             }
@@ -282,22 +287,6 @@ impl Devices {
         Box::pin(async move {
             comparison::compare_all(self, &Interest::everything(), Vec::new(), comparison::ANSWER_WITHIN)
                 .await
-        })
-    }
-
-    /// Forgets a device and ends its link. It is named by its name, its id or the start of its id.
-    pub fn unpair<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<DeviceStatus, PairError>> {
-        Box::pin(async move {
-            let device = self.0.registry.find(name)?;
-            // Otherwise the device could repeat its `join`.
-            self.0.invitations.withdraw_from(device.id());
-            let (devices, id) = (self.clone(), device.id());
-            let task = tokio::spawn(async move {
-                devices.0.registry.remove(id).await.map(|()| devices.publish_mirrored())
-            });
-            task.await.unwrap_or(Err(PairError::Stopped))?;
-            tracing::info!(device = %id, "unpaired a device");
-            Ok(device.status())
         })
     }
 

@@ -83,13 +83,23 @@ impl Peer {
         self.0.devices.share(device, change).await
     }
 
-    /// Forgets a device, and ends its link at once. `device` is its name, its id, or at least four characters from the
-    /// start of its id. The device keeps the documents that it has.
+    /// Forgets a device, and ends its link. `device` is its name, its id, or at least four characters from the start of
+    /// its id. The device keeps the documents that it has, and gets no more through other daemons either: if it has joined
+    /// with this peer's ticket and may have such a path, it is banned there until it is paired again.
     ///
     /// # Errors
-    /// [`PairError::Unknown`] if no device matches; see [`PairError`] for the others.
+    /// [`PairError::Remains`] if the device may still sync through another daemon, and [`PairError::Unknown`] if no device
+    /// matches; see [`PairError`] for the others.
     pub async fn unpair(&self, device: &str) -> Result<DeviceStatus, PairError> {
-        self.0.devices.unpair(device).await
+        self.0.devices.unpair(device, false).await
+    }
+
+    /// Like [`unpair`](Self::unpair), but ends only this pairing. The device may go on syncing through other daemons.
+    ///
+    /// # Errors
+    /// See [`PairError`].
+    pub async fn unpair_here_only(&self, device: &str) -> Result<DeviceStatus, PairError> {
+        self.0.devices.unpair(device, true).await
     }
 
     /// The paired devices.

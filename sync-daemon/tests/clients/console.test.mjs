@@ -344,6 +344,7 @@ test('devices are paired, shown and unpaired', async t => {
   await sees(first, '#devices-result', 'cancelled')
 
   await first.locator('#device-table').getByRole('button', { name: 'Unpair' }).click()
+  assert.equal(await first.locator('#unpair-here-only').isChecked(), false)
   await first.locator('#unpair').click()
   await sees(first, '#device-table', 'not paired with any device')
   await sees(second, '#device-table', 'the devices are not paired')

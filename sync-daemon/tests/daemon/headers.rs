@@ -124,7 +124,7 @@ async fn either_end_of_a_stream_refuses_an_old_daemon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bare_link_carries_documents_and_both_ends_warn_that_revocations_do_not_cross_it() {
+async fn a_bare_link_carries_documents_and_a_revocation_fails_with_its_name() {
     let hub = Peer::start(keyed("hub", &[])).await.unwrap();
     let site = Peer::start(keyed("site", &[proxy(address(&hub), [ALL, ALL]).await])).await.unwrap();
     let direct = Peer::start(keyed("direct", &[url(&hub)])).await.unwrap();
@@ -133,7 +133,11 @@ async fn a_bare_link_carries_documents_and_both_ends_warn_that_revocations_do_no
     as_admin(&site, &["status"]).await.says(0, &warning("hub"));
     as_admin(&hub, &["status"]).await.says(0, &warning("site"));
     assert!(!as_admin(&direct, &["status"]).await.success().contains("warning"));
-    as_admin(&hub, &["revoke", "--user", "eve"]).await.says(0, &warning("site"));
+    for (at, beyond) in [(&hub, "site"), (&site, "hub"), (&direct, "site")] {
+        let revoked = as_admin(at, &["revoke", "--user", "eve"]).await;
+        revoked.fails(1, &format!("revocations do not cross the link to {beyond}"));
+    }
+    as_admin(&hub, &["revoke", "--here-only", "--user", "eve"]).await.says(0, "is revoked");
 
     // The check cannot ask through such a link, so it dials the daemon behind it.
     let check = async || as_admin(&hub, &["status", "--cluster", "--share-token"]).await;

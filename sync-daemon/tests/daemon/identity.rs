@@ -104,11 +104,37 @@ async fn only_operators_and_fully_trusted_daemons_change_the_list() {
     let (ada, eve) = (user("ada"), user("eve"));
     assert_eq!(get(&url(&hub), &eve, "/v1/revocations").await.0, 403);
     assert_eq!(post(&hub, &eve, "/v1/revocations", json!({ "user": "ada" })).await, 403);
-    assert_eq!(post(&edge, &admin_token(), "/v1/revocations", json!({ "user": "ada" })).await, 200);
+    assert_eq!(post(&edge, &admin_token(), "/v1/revocations", json!({ "user": "ada" })).await, 409);
+    assert!(is_revoked(&url(&edge), &ada).await);
 
     assert_eq!(post(&hub, &admin_token(), "/v1/revocations", json!({ "user": "eve" })).await, 200);
     wait_until_revoked_is(true, &edge, &eve).await;
     assert!(!is_revoked(&url(&hub), &ada).await);
+}
+
+/// The command used to succeed, although the user kept all access at the hub.
+#[tokio::test]
+async fn revoking_at_a_limited_site_fails_until_the_hub_has_the_revocation() {
+    let hub = Peer::start(member("hub", &[], "*")).await.unwrap();
+    let edge = Peer::start(member("edge", &[&hub], "notes/*")).await.unwrap();
+    let full = Peer::start(member("full", &[&hub], "*")).await.unwrap();
+    for site in [&edge, &full] {
+        has(&hub, &put(site, "a", 1).await).await;
+    }
+    let revoke = async |at: &Peer, user: &str| {
+        let command =
+            program(&["revoke", "--user", user]).env("SYNC_ACCESS_TOKEN", admin_token().to_string());
+        command.to(url(at)).run().await
+    };
+    revoke(&edge, "ada").await.fails(1, "hub takes no revocations");
+    revoke(&full, "ada").await.says(0, "is revoked");
+    assert!(is_revoked(&url(&hub), &user("ada")).await);
+    revoke(&edge, "ada").await.says(0, "is revoked");
+
+    // A hub that is away will get the revocation from one site, and never from the other.
+    hub.shutdown().await;
+    revoke(&full, "bob").await.says(0, "is away");
+    revoke(&edge, "bob").await.fails(1, "may take no revocations");
 }
 
 #[tokio::test]

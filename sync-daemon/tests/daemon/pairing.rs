@@ -3,6 +3,7 @@
 mod requests;
 mod sharing;
 mod status;
+mod unpairing;
 
 use std::path::Path;
 use std::time::Duration;

@@ -373,7 +373,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("DELETE /v1/devices", "?device=laptop", "", NOBODY),
     ("POST /v1/reload", "", "", NOBODY),
     ("GET /v1/revocations", "", "", NOBODY),
-    ("POST /v1/revocations", "", r#"{"user":"ada"}"#, NOBODY),
+    ("POST /v1/revocations", "?here_only=true", r#"{"user":"ada"}"#, NOBODY),
     ("POST /v1/revocations/undo", "", r#"{"user":"mallory"}"#, NOBODY),
     ("POST /v1/recheck", "", r#"{"user":"ada"}"#, NOBODY),
 ];

@@ -14,8 +14,9 @@ use sync_daemon_services::survey::Subject;
 use super::Auth::{Admin, ReadAll};
 use super::Method::{Delete, Get, Patch, Post};
 use super::Path::Exact;
+use super::docs::flag;
 use super::peers::json_response;
-use super::response::{Response, text, unavailable};
+use super::response::{Response, problem, text, unavailable};
 use super::{Request, Route, route};
 
 pub(super) const ROUTES: &[Route] = &[
@@ -26,7 +27,7 @@ pub(super) const ROUTES: &[Route] = &[
     route(Patch, Exact("/v1/devices"), Admin, |r| share(r).boxed()).taking(&["device"]),
     route(Get, Exact("/v1/devices"), Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/devices"), Admin, |r| join(r).boxed()),
-    route(Delete, Exact("/v1/devices"), Admin, |r| unpair(r).boxed()).taking(&["device"]),
+    route(Delete, Exact("/v1/devices"), Admin, |r| unpair(r).boxed()).taking(&["device", "here_only"]),
 ];
 
 const MAX_BODY: usize = 64 << 10;
@@ -147,9 +148,18 @@ async fn unpair(request: Request) -> Response {
     let Some(name) = request.query("device") else {
         return text(StatusCode::BAD_REQUEST, "name the device to unpair with ?device=ID\n");
     };
-    match request.services().devices.unpair(&name).await {
+    let here_only = match flag(&request, "here_only") {
+        Ok(here_only) => here_only,
+        Err(problem) => return problem.into(),
+    };
+    let devices = &request.services().devices;
+    match devices.unpair(&name, here_only).await {
         Ok(device) => {
-            json_response(StatusCode::OK, &json!({ "device": device, "saved": is_saved(&request) }))
+            let banned = devices.is_banned(&device.id);
+            json_response(
+                StatusCode::OK,
+                &json!({ "device": device, "banned": banned, "saved": is_saved(&request) }),
+            )
         }
         Err(error) => failure(&error),
     }
@@ -165,6 +175,7 @@ fn failure(error: &PairError) -> Response {
         PairError::Unknown | PairError::UnknownTicket => StatusCode::NOT_FOUND,
         // A proxy or the console would take a 502 for a daemon that is down.
         PairError::Unreachable(_) | PairError::Refused(_) | PairError::Listen { .. } => StatusCode::CONFLICT,
+        PairError::Remains(_) => return problem(StatusCode::CONFLICT, "access_remains", error),
         PairError::Stopped => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::INTERNAL_SERVER_ERROR,
     };

@@ -7,15 +7,18 @@ use serde_json::{Value, json};
 use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_services::auth::revocations::{Entry, Rejected, Revocations, Target, TokenFacts, Withdrawal};
 use sync_daemon_services::auth::{Denied, MAX_TOKEN};
+use sync_daemon_services::devices::Remains;
 
 use super::Method::{Get, Post};
 use super::Path::Exact;
+use super::docs::flag;
 use super::response::{self, Response, text};
 use super::{Auth, Request, Route, route};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/revocations"), Auth::Admin, |r| list(r).boxed()),
-    route(Post, Exact("/v1/revocations"), Auth::Admin, |r| change(r, Action::Revoke).boxed()),
+    route(Post, Exact("/v1/revocations"), Auth::Admin, |r| change(r, Action::Revoke).boxed())
+        .taking(&["here_only"]),
     route(Post, Exact("/v1/revocations/undo"), Auth::Admin, |r| change(r, Action::Undo).boxed()),
     route(Post, Exact("/v1/recheck"), Auth::Admin, |r| recheck(r).boxed()),
 ];
@@ -69,6 +72,10 @@ async fn list(request: Request) -> Response {
 
 /// `POST /v1/revocations` and `POST /v1/revocations/undo`. The change is on disk when they succeed.
 async fn change(mut request: Request, action: Action) -> Response {
+    let here_only = match flag(&request, "here_only") {
+        Ok(here_only) => here_only,
+        Err(problem) => return problem.into(),
+    };
     let named: Named = match request.json(2 * MAX_TOKEN, &mut REQUESTS.permit()).await {
         Ok(named) => named,
         Err(refusal) => return *refusal,
@@ -109,7 +116,26 @@ async fn change(mut request: Request, action: Action) -> Response {
         Target::TokenId(id) => (None, Some(id.as_str())),
     };
     tracing::info!(user, token, by, address = %request.address(), "{done}");
-    save(revocations, json!({ "revocation": entry, "saved": revocations.is_durable() })).await
+    if let Err(failure) = save(revocations).await {
+        return *failure;
+    }
+    let mut remains = Remains::default();
+    if action == Action::Revoke && !here_only {
+        remains = match request.services().devices.remains(&entry.target, false).await {
+            Ok(remains) => remains,
+            Err(error) => return text(StatusCode::SERVICE_UNAVAILABLE, &format!("{error}\n")),
+        };
+    }
+    if !remains.unreached.is_empty() {
+        let detail = format!(
+            "the revocation is in force here, but access remains: {}. Revoke at those daemons too, or pass \
+             --here-only if this is enough",
+            remains.unreached.join("; ")
+        );
+        return response::problem(StatusCode::CONFLICT, "access_remains", detail);
+    }
+    let saved = revocations.is_durable();
+    respond(&json!({ "revocation": entry, "saved": saved, "unconfirmed": remains.unconfirmed }))
 }
 
 /// `POST /v1/recheck`: takes back the backend's answers about a user, about a document, or about the two together.
@@ -138,18 +164,19 @@ async fn recheck(mut request: Request) -> Response {
     revocations.refresh().await;
     revocations.withdraw(&withdrawal);
     tracing::debug!(user, document, "withdrew answers of the app's backend");
-    save(revocations, json!({ "saved": revocations.is_durable() })).await
+    match save(revocations).await {
+        Ok(()) => respond(&json!({ "saved": revocations.is_durable() })),
+        Err(failure) => *failure,
+    }
 }
 
-/// Gives this answer once the list is on disk.
-async fn save(revocations: &Revocations, answer: Value) -> Response {
-    match revocations.save().await {
-        Ok(()) => respond(&answer),
-        Err(error) => text(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            &format!("the change is in force, but cannot be saved and may not survive a restart: {error}\n"),
-        ),
-    }
+/// Returns once the list is on disk.
+async fn save(revocations: &Revocations) -> Result<(), Box<Response>> {
+    revocations.save().await.map_err(|error| {
+        let reason =
+            format!("the change is in force, but cannot be saved and may not survive a restart: {error}\n");
+        Box::new(text(StatusCode::INTERNAL_SERVER_ERROR, &reason))
+    })
 }
 
 fn respond(body: &impl Serialize) -> Response {

@@ -21,6 +21,10 @@ pub(super) async fn admit(
         let other = printable(&theirs.cluster.unwrap_or_default());
         return Err(format!("the devices belong to different clusters; one of them is {other:?}"));
     }
+    // A ticket that was used before the ban does not lift it.
+    if theirs.secret.as_ref().is_some_and(|secret| devices.0.invitations.is_open(secret)) {
+        devices.lift_ban(id);
+    }
     unless_revoked(&Record::new(id), &devices.0.host.authenticator)?;
     let known = devices.0.registry.get(id);
     if let Some(device) = &known {

@@ -78,12 +78,12 @@ type Outcome = Result<Vec<String>, String>;
 
 /// The checks that this daemon has passed on, so that none goes round a cycle.
 #[derive(Default)]
-struct Recent(Mutex<VecDeque<(u64, String)>>);
+pub(super) struct Recent(Mutex<VecDeque<(u64, String)>>);
 
 impl Recent {
-    /// Returns whether the question is new.
-    fn insert(&self, question: &Question) -> bool {
-        let key = (question.check, short_fingerprint(&question.docs.join("\n")));
+    /// Returns whether the check has not yet asked about this subject.
+    pub(super) fn insert(&self, check: u64, subject: &str) -> bool {
+        let key = (check, short_fingerprint(subject));
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if recent.contains(&key) {
             return false;
@@ -230,7 +230,8 @@ async fn answer(
         return Err("the question names too many documents".to_owned());
     }
     let question = question.about(&shared_on(&devices, &asker));
-    let description = if !question.docs.is_empty() && recent.insert(&question) {
+    let description = if !question.docs.is_empty() && recent.insert(question.check, &question.docs.join("\n"))
+    {
         describe_all(&devices, question, asker.peer().id).await
     } else {
         describe_own(&devices, question.docs).await

@@ -69,6 +69,7 @@ pub(super) async fn join(
         record.pair(&ticket.grant(), Side::There, user.as_deref());
     });
     let device = added.await?;
+    devices.lift_ban(device.id());
     // The two are paired now. If this link fails, the next attempt follows.
     if let Some((stream, address)) = dialed
         && let Err(reason) = link(&devices, &device, Welcomed { stream, address, hello, said: None }).await

@@ -37,6 +37,9 @@ pub enum PairError {
     /// No paired device has this name or id.
     #[error("no paired device has that name or id; `sync-daemon status` lists them")]
     Unknown,
+    /// The device was not unpaired, because it might go on syncing through the daemons that the text names.
+    #[error("{0}")]
+    Remains(String),
     /// No open ticket has this id.
     #[error("no open ticket has that id; `sync-daemon pair --list` lists them")]
     UnknownTicket,

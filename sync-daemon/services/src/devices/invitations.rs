@@ -124,6 +124,12 @@ impl Invitations {
         Ok((grant, user))
     }
 
+    /// Whether a ticket is valid and unused.
+    pub(super) fn is_open(&self, secret: &Secret) -> bool {
+        let key = key(secret);
+        self.all().get(&key).is_some_and(|invitation| invitation.describe(&key).is_some())
+    }
+
     /// The grant of a ticket, if it is the one that this device has redeemed last.
     pub(super) fn redeemed_by(&self, secret: &Secret, device: DeviceId) -> Option<Grant> {
         let all = self.all();

@@ -81,11 +81,14 @@ impl Record {
         self.set_theirs(theirs);
     }
 
+    /// Whether the device has joined with a ticket of this daemon.
+    pub(super) fn was_invited(&self) -> bool {
+        self.ticket_maker == Some(Side::Here)
+    }
+
     /// Whether the device has what a ticket of this daemon with that grant would give it.
     pub(super) fn has_joined_with(&self, grant: &Grant) -> bool {
-        self.ticket_maker == Some(Side::Here)
-            && self.ours.read == grant.read
-            && self.ours.write == grant.write
+        self.was_invited() && self.ours.read == grant.read && self.ours.write == grant.write
     }
 
     /// Earlier releases did not save who made the ticket. Only a ticket for reading shows it.
@@ -175,7 +178,7 @@ impl Record {
 
     /// Whether this daemon's revocations count on the device.
     pub(super) fn takes_revocations(&self) -> bool {
-        self.ticket_maker == Some(Side::Here) || self.written_there().includes_all(&Interest::everything())
+        self.was_invited() || self.written_there().includes_all(&Interest::everything())
     }
 
     /// A device relays the edits of others, so it links as a daemon.

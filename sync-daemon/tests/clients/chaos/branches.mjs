@@ -32,7 +32,7 @@ export class Branches {
       await until(`${site.name} has revoked a user`, async () => {
         // A daemon without tokens accepts revocations only after it has paired.
         if (!this.#world.settings.hasTokens) await this.#pair(branch)
-        return this.#call(site, 'POST', 'revocations', { user: 'only-at-a-branch' })
+        return this.#call(site, 'POST', 'revocations?here_only=true', { user: 'only-at-a-branch' })
       })
     }
     await until('a branch says that it has converged', () => this.#playRound(300))
@@ -90,7 +90,7 @@ export class Branches {
     const own = await this.#call(site, 'GET', 'devices')
     if (!office || !own) return
     if (own.devices.some(({ id }) => id === office.id) && office.devices.some(({ id }) => id === own.id)) return
-    for (const { id } of own.devices) await this.#call(site, 'DELETE', `devices?device=${id}`)
+    for (const { id } of own.devices) await this.#call(site, 'DELETE', `devices?device=${id}&here_only=true`)
     const made = await this.#call(this.#office, 'POST', 'tickets', { [right]: [`${PREFIX}*`] })
     if (made) await this.#call(site, 'POST', 'devices', { ticket: made.ticket })
   }

@@ -5,6 +5,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import jwt from 'jsonwebtoken'
+import { Backend } from '../support/backend.mjs'
 import { NEW_KEY, OLD_KEY } from '../support/mesh.mjs'
 import { until } from '../support/wait.mjs'
 import { hocuspocus, synced } from '../support/yjs.mjs'
@@ -34,6 +36,14 @@ async function assertShutOut({ hub, site }) {
   await site.backend.put('late/site', {})
   await sleep(REDIALS_MS)
   assert.deepEqual([await site.find('late/hub'), await hub.find('late/site')], [404, 404])
+}
+
+/** One end takes the other's access away. If the command fails, it must name the other, which must indeed still sync. */
+async function assertEndsOrNames(link, actor, other) {
+  const { code, output } = await actor.run(...link.isPaired ? ['unpair'] : ['revoke', '--user'], other.name)
+  if (code === 0) return assertShutOut(link)
+  assert.match(output, new RegExp(`access remains: ${other.name} `))
+  await assertSyncs(link)
 }
 
 /** A link keeps the order of edits only within a lane, so a marker that has crossed is not quite enough. */
@@ -75,6 +85,31 @@ export const PROMISES = {
     async check({ hub, site }) {
       await hub.succeed('revoke', '--user', 'ada')
       await site.until('has the revocation', async () => JSON.stringify(await site.backend.json('revocations')).includes('ada'))
+    },
+  },
+
+  'the hub shuts the site out, or its command fails and says what remains': {
+    check: link => assertEndsOrNames(link, link.hub, link.site),
+  },
+
+  'the site shuts the hub out, or its command fails and says what remains': {
+    check: link => assertEndsOrNames(link, link.site, link.hub),
+  },
+
+  'with a limited site, a revoked user is refused at both ends, or the command fails and says what remains': {
+    options: { grant: { write: ['notes/*'] } },
+    except: { 'learned by the hub': IS_NOT_DIALED },
+    async check({ hub, site }) {
+      for (const [actor, other] of [[site, hub], [hub, site]]) {
+        const user = `user-of-${actor.name}`
+        const token = jwt.sign({ sub: user, read: ['notes/*'] }, OLD_KEY)
+        const statusAt = async end => (await new Backend(end.daemon, token).request('GET', 'doc/notes/none')).status
+        assert.equal(await statusAt(other), 404)
+        const { code, output } = await actor.run('revoke', '--user', user)
+        // Nothing waits here, because the command has.
+        assert.deepEqual([await statusAt(actor), await statusAt(other)], [401, code === 0 ? 401 : 404], output)
+        if (code !== 0) assert.match(output, /access remains: hub takes no revocations/)
+      }
     },
   },
 

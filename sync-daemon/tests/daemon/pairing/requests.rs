@@ -9,7 +9,7 @@ async fn a_reader_learns_that_a_linked_device_has_become_a_relay() {
     let laptop = start("laptop").await;
     pair(&home, &laptop, &reading("news/*")).await;
     // This cuts the direct link, while the laptop still takes home for its source.
-    home.unpair("laptop").await.unwrap();
+    home.unpair_here_only("laptop").await.unwrap();
     pair(&laptop, &relay, &everything()).await;
     write(&relay, "notes/a", "x").await;
     arrives(&laptop, "notes/a", "x").await;

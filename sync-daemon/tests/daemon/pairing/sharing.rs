@@ -48,7 +48,7 @@ async fn a_reader_gets_the_edits_of_its_source_through_a_relay() {
     pair(&home, &relay, &everything()).await;
     pair(&home, &laptop, &reading("news/*")).await;
     // This cuts the direct link, while the laptop still takes home for its source.
-    home.unpair("laptop").await.unwrap();
+    home.unpair_here_only("laptop").await.unwrap();
     write(&home, "news/a", "x").await;
     pair(&laptop, &relay, &everything()).await;
     arrives(&laptop, "news/a", "x").await;
@@ -72,7 +72,7 @@ async fn a_limited_device_receives_revocations_and_cannot_issue_them() {
     for grant in [writing("notes/*"), reading("*")] {
         let (office, branch) = (start("office").await, start("branch").await);
         pair(&office, &branch, &grant).await;
-        command(&branch, &["revoke", "--user", "boss"]).await;
+        command(&branch, &["revoke", "--here-only", "--user", "boss"]).await;
         command(&office, &["revoke", "--user", "eve"]).await;
         until_says(address(&branch), &["revoke", "--list"], 0, "eve").await;
         assert!(!command(&office, &["revoke", "--list"]).await.contains("boss"));
@@ -118,8 +118,9 @@ async fn a_limited_maker_undoes_only_its_own_revocations_and_takes_none() {
     until_says(address(&laptop), &list, 0, "boss").await;
     assert!(command(&laptop, &list).await.contains("eve"));
 
+    shop.shutdown().await;
     let revoked = program(&["revoke", "--user", "mallory"]).to(address(&laptop)).run().await;
-    revoked.says(0, "shop takes no revocations");
+    revoked.fails(1, "shop has not answered, and may take no revocations");
     until_says(address(&home), &list, 0, "mallory").await;
 }
 

@@ -27,6 +27,7 @@ import { compareNames, count, duration } from './format.js'
 const SHOWN_ID = 12
 
 const confirmation = find('confirm-unpair', HTMLDialogElement)
+const hereOnly = find('unpair-here-only', HTMLInputElement)
 const sharing = find('sharing', HTMLDialogElement)
 const shareField = find('share-patterns', HTMLInputElement)
 const grantField = find('ticket-grant', HTMLInputElement)
@@ -124,10 +125,11 @@ async function act(action) {
 /** @param {Device} device */
 function askToUnpair({ id, name }) {
   setText(byId('unpair-question'), `Unpair ${name}?`)
+  hereOnly.checked = false
   byId('unpair').onclick = () => {
     confirmation.close()
     act(async () => {
-      await remove(`v1/devices?device=${id}`)
+      await remove(`v1/devices?device=${id}&here_only=${hereOnly.checked}`)
       return `Unpaired ${name}.`
     })
   }

@@ -75,28 +75,39 @@ struct Exchange {
     peers: Peers,
 }
 
-impl Exchange {
-    /// Between peers, the side that has dialed decides. It declines if it has no use for tokens, and on an app's own stream.
-    fn check_partner(&self, neighbour: &Neighbour) -> Result<(), String> {
-        if neighbour.granted().has_expired() {
-            return Err("the permissions of this link have ended".to_owned());
-        }
-        let decides = neighbour.is_dialed() && neighbour.device().is_none();
-        let is_wanted = !neighbour.is_app_stream() && self.authenticator.uses_tokens(&self.peers);
-        if decides && !is_wanted {
-            return Err("this daemon exchanges no revocations on this link".to_owned());
-        }
-        Ok(())
+/// Between peers, the side that has dialed decides. It declines if it has no use for tokens, and on an app's own stream.
+fn check_partner(authenticator: &Authenticator, peers: &Peers, neighbour: &Neighbour) -> Result<(), String> {
+    if neighbour.granted().has_expired() {
+        return Err("the permissions of this link have ended".to_owned());
     }
+    let decides = neighbour.is_dialed() && neighbour.device().is_none();
+    let is_wanted = !neighbour.is_app_stream() && authenticator.uses_tokens(peers);
+    if decides && !is_wanted {
+        return Err("this daemon exchanges no revocations on this link".to_owned());
+    }
+    Ok(())
+}
 
+/// Sends entries ahead of the exchange, and returns once the neighbour has taken those that count there.
+pub(crate) async fn deliver(
+    authenticator: &Authenticator,
+    peers: &Peers,
+    to: &Neighbour,
+    entries: Vec<Entry>,
+) -> Result<(), AskError> {
+    check_partner(authenticator, peers, to).map_err(AskError::Refused)?;
+    if entries.is_empty() { Ok(()) } else { to.ask(ENTRIES, &entries).await }
+}
+
+impl Exchange {
     fn differs(&self, from: &Neighbour, digest: &str) -> Result<bool, String> {
-        self.check_partner(from)?;
+        check_partner(&self.authenticator, &self.peers, from)?;
         Ok(self.authenticator.revocations().list().digest() != digest)
     }
 
     /// This never waits, so entries take effect even if they end the link on which they have come.
     fn receive(&self, from: &Neighbour, mut entries: Vec<Entry>) -> Result<(), String> {
-        self.check_partner(from)?;
+        check_partner(&self.authenticator, &self.peers, from)?;
         if let Some(device) = from.device() {
             entries = self.pairings.accepted_revocations(device, entries);
         }
@@ -114,7 +125,7 @@ impl Exchange {
     }
 
     async fn keep_informed(&self, neighbour: &Neighbour) -> Result<Infallible, AskError> {
-        self.check_partner(neighbour).map_err(AskError::Refused)?;
+        check_partner(&self.authenticator, &self.peers, neighbour).map_err(AskError::Refused)?;
         let revocations = self.authenticator.revocations();
         let mut changes = revocations.0.list.subscribe();
         let mut sent: Option<Arc<List>> = None;

@@ -49,6 +49,8 @@ fn bounded(name: &str) -> String {
 pub struct TokenFacts {
     /// How a revocation names this token.
     pub target: Target,
+    /// How a revocation names its subject.
+    pub user: Option<Target>,
     /// In seconds since 1970.
     pub expires: Option<u64>,
     /// Whether it can be decoded as a JWT. If not, it is known only by its hash.
@@ -61,7 +63,8 @@ impl TokenFacts {
         let token = token.trim();
         let claims = insecure_decode_claims::<Map<String, Value>>(token).ok();
         let Some((claims, (signed, _))) = claims.zip(token.rsplit_once('.')) else {
-            return TokenFacts { target: Target::TokenId(fingerprint(token)), expires: None, is_jwt: false };
+            let target = Target::TokenId(fingerprint(token));
+            return TokenFacts { target, user: None, expires: None, is_jwt: false };
         };
         let target = match claims.get("jti").and_then(Value::as_str).filter(|id| !id.is_empty()) {
             Some(id) => Target::token_id(id),
@@ -69,6 +72,7 @@ impl TokenFacts {
             None => Target::TokenId(fingerprint(signed)),
         };
         let expires = claims.get("exp").and_then(Value::as_f64).map(|seconds| seconds as u64);
-        TokenFacts { target, expires, is_jwt: true }
+        let user = claims.get("sub").and_then(Value::as_str).map(Target::user);
+        TokenFacts { target, user, expires, is_jwt: true }
     }
 }

@@ -28,6 +28,8 @@ const TICKETS: &str = "/v1/tickets";
 const ROUTE: &str = "/v1/devices";
 /// The least time for the daemon to try all addresses of a ticket.
 const JOIN_TIMEOUT: Duration = Duration::from_mins(2);
+/// The least time for the daemon to ask the others whether access remains.
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_INPUT: u64 = 64 << 10;
 
 #[derive(Debug, Subcommand)]
@@ -38,7 +40,7 @@ pub(super) enum Command {
     Join(JoinArgs),
     /// Change which documents are shared with a paired device
     Share(ShareArgs),
-    /// Forget a paired device, and end the link to it
+    /// Forget a paired device, and stop it from syncing through other daemons too
     Unpair(UnpairArgs),
 }
 
@@ -112,6 +114,9 @@ pub(super) struct ShareArgs {
 pub(super) struct UnpairArgs {
     /// Name or id of the device, as `status` shows it
     device: String,
+    /// End only this pairing, even if the device goes on syncing through other daemons
+    #[arg(long)]
+    here_only: bool,
     #[command(flatten)]
     options: Options,
 }
@@ -136,6 +141,8 @@ struct Paired {
 #[derive(Deserialize)]
 struct Changed {
     device: DeviceStatus,
+    #[serde(default)]
+    banned: bool,
     saved: bool,
 }
 
@@ -222,7 +229,7 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
         .client
         .send_json(Method::POST, ROUTE, &body, options.client.timeout().max(JOIN_TIMEOUT))
         .await?;
-    let Some(Changed { device, saved }) = options.read(answer)? else { return Ok(()) };
+    let Some(Changed { device, saved, .. }) = options.read(answer)? else { return Ok(()) };
     let grant = ticket.grant();
     outln!("paired with {} ({})", device.name, device.short_id())?;
     outln!("this daemon may {} there", describe_grant(&grant.read, &grant.write))?;
@@ -253,7 +260,7 @@ async fn share(ShareArgs { device, read, write, withdraw, options }: ShareArgs) 
     let path = format!("{ROUTE}?device={}", http::encode_percent(&device));
     let body = json!({ "read": read, "write": write, "withdraw": withdraw });
     let answer = options.client.send_json(Method::PATCH, &path, &body, options.client.timeout()).await?;
-    let Some(Changed { device, saved }) = options.read(answer)? else { return Ok(()) };
+    let Some(Changed { device, saved, .. }) = options.read(answer)? else { return Ok(()) };
     outln!("{} may {} here", device.name, describe_grant(&device.read, &device.write))?;
     show_open_steps(&device)?;
     note_single_documents(&read, &write);
@@ -261,16 +268,17 @@ async fn share(ShareArgs { device, read, write, withdraw, options }: ShareArgs) 
     Ok(())
 }
 
-async fn unpair(UnpairArgs { device, options }: UnpairArgs) -> anyhow::Result<()> {
-    let path = format!("{ROUTE}?device={}", http::encode_percent(&device));
-    let answer = options.client.request(Method::DELETE, &path, options.client.timeout()).await?;
-    let Some(Changed { device, .. }) = options.read(answer)? else { return Ok(()) };
+async fn unpair(UnpairArgs { device, here_only, options }: UnpairArgs) -> anyhow::Result<()> {
+    let scope = if here_only { "&here_only=true" } else { "" };
+    let path = format!("{ROUTE}?device={}{scope}", http::encode_percent(&device));
+    let answer =
+        options.client.request(Method::DELETE, &path, options.client.timeout().max(CHECK_TIMEOUT)).await?;
+    let Some(Changed { device, banned, .. }) = options.read(answer)? else { return Ok(()) };
     outln!("unpaired {} ({})", device.name, device.short_id())?;
-    errln!("note: it keeps its documents, and still syncs through other devices that it is paired with");
-    errln!(
-        "note: if it is lost, ban it on all daemons with `sync-daemon revoke --device {}`",
-        device.short_id()
-    );
+    if banned {
+        errln!("note: it is banned on the other daemons too, until it is paired again with a new ticket");
+    }
+    errln!("note: it keeps the documents that it has");
     Ok(())
 }
 

@@ -12,6 +12,7 @@ use sync_daemon::DeviceStatus;
 
 use super::SUCCESS;
 use super::client::Client;
+use super::devices::{CHECK_TIMEOUT, paired};
 use crate::output::{self, errln, outln};
 
 const ROUTE: &str = "/v1/revocations";
@@ -32,7 +33,8 @@ Examples:
   sync-daemon revoke --list
   sync-daemon revoke --undo --user ada
 
-This command needs an access token that was made with --admin.")]
+The command fails, and names the daemons, if the revocation does not reach all.
+It needs an access token that was made with --admin.")]
 pub(super) struct RevokeArgs {
     /// Refuse every token and session of this user (the `sub` claim), including new ones
     #[arg(long, visible_alias = "sub", value_name = "SUBJECT", group = "what")]
@@ -52,6 +54,9 @@ pub(super) struct RevokeArgs {
     /// Accept the user or token again
     #[arg(long, conflicts_with = "list")]
     undo: bool,
+    /// Succeed even if access remains at other daemons. The revocation still spreads as far as it can
+    #[arg(long, conflicts_with_all = ["list", "undo"])]
+    here_only: bool,
     /// Print the daemon's answer as JSON
     #[arg(long)]
     json: bool,
@@ -86,6 +91,8 @@ struct List {
 struct Changed {
     revocation: Revocation,
     saved: bool,
+    #[serde(default)]
+    unconfirmed: Vec<String>,
 }
 
 pub(super) async fn run(Command::Revoke(args): Command) -> anyhow::Result<u8> {
@@ -119,22 +126,25 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
     let [user, token, token_id] =
         [&user, &token, &args.token_id].map(|text| text.as_deref().map(crdt_input::trim));
     let body = json!({ "user": user, "token": token, "token_id": token_id });
-    let path = if args.undo { format!("{ROUTE}/undo") } else { ROUTE.to_owned() };
-    // The revocation may end the token of this command, so the devices and the links are asked for first.
-    let devices = super::devices::paired(&args.client).await?;
-    // If the status is refused, so is the revocation, which reports the cause.
-    let links = args.client.status_of_prefix("", 0).await.map(|status| status.links).unwrap_or_default();
-    let answer = args.client.send_json(Method::POST, &path, &body, args.client.timeout()).await?;
-    if answer.0.is_success() {
-        note_devices(&devices, args.device.as_deref());
-        for link in links.iter().filter(|link| link.bare) {
-            errln!("warning: revocations do not cross the link to {}; run this command there too", link.name);
-        }
+    let suffix = match (args.undo, args.here_only) {
+        (true, _) => "/undo",
+        (false, true) => "?here_only=true",
+        (false, false) => "",
+    };
+    if let Some(id) = args.device.as_deref()
+        && !paired(&args.client).await?.iter().any(|device| device.short_id() == id)
+    {
+        errln!("note: no device with this id is paired with this daemon; check the id");
     }
-    let Some(Changed { revocation, saved }) = args.read(answer)? else { return Ok(()) };
+    let (path, timeout) = (format!("{ROUTE}{suffix}"), args.client.timeout().max(CHECK_TIMEOUT));
+    let answer = args.client.send_json(Method::POST, &path, &body, timeout).await?;
+    let Some(Changed { revocation, saved, unconfirmed }) = args.read(answer)? else { return Ok(()) };
     let kind = if args.device.is_some() { "device" } else { revocation.kind() };
     let name = revocation.name();
     outln!("the {kind} {name} is {}", if args.undo { "no longer revoked" } else { "revoked" })?;
+    for daemon in unconfirmed {
+        errln!("note: {daemon}; it gets the revocation once it is linked");
+    }
     if token.is_some_and(|token| token.split('.').count() != 3) {
         errln!("note: this is not a JSON Web Token, so only a token with exactly this text is affected");
     }
@@ -142,20 +152,6 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
         errln!("note: the daemon has no data directory, so only its peers remember this when it stops");
     }
     Ok(())
-}
-
-/// Names the devices that a revocation will not reach, and an id that may be mistyped.
-fn note_devices(devices: &[DeviceStatus], banned: Option<&str>) {
-    let is_banned = |device: &DeviceStatus| Some(device.short_id()) == banned;
-    for device in devices.iter().filter(|device| device.misses_revocations && !is_banned(device)) {
-        errln!(
-            "warning: the device {} takes no revocations from this daemon; run this command there too",
-            device.name
-        );
-    }
-    if banned.is_some() && !devices.iter().any(is_banned) {
-        errln!("note: no device with this id is paired with this daemon; check the id");
-    }
 }
 
 fn device_id(text: &str) -> Result<String, &'static str> {
