@@ -8,6 +8,8 @@ import { forEach } from '../tasks.js'
 /** How many files are open at a time in one operation. */
 export const WIDTH = 16
 const MAX_LISTINGS = 100
+/** The modes of all that is created. Only the owner has access. */
+export const [FILE_MODE, DIRECTORY_MODE] = [0o600, 0o700]
 
 export async function unlessMissing<Result>(operation: Promise<Result>): Promise<Result | undefined> {
   try {
@@ -29,7 +31,7 @@ export async function syncDirectory(path: string): Promise<void> {
 }
 
 export async function createDirectory(path: string): Promise<void> {
-  const outermost = await mkdir(path, { recursive: true })
+  const outermost = await mkdir(path, { recursive: true, mode: DIRECTORY_MODE })
   if (outermost === undefined) return
   for (let created = path; created.length >= outermost.length; created = dirname(created))
     await syncDirectory(dirname(created))

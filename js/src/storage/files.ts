@@ -4,8 +4,9 @@ import { dirname, join, resolve } from 'node:path'
 
 import { forEach } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
-import { createDirectory, readFiles, syncDirectory, unlessMissing, WIDTH } from './disk.js'
+import { createDirectory, FILE_MODE, readFiles, syncDirectory, unlessMissing, WIDTH } from './disk.js'
 import { oldDirectories, oldDirectoryName } from './old-directories.js'
+import { makePrivate } from './privacy.js'
 import { Blocked, type Change, type Key, type OldCopy, type Store, type Write } from './store.js'
 
 const BYTES = '.record'
@@ -34,6 +35,7 @@ export class FileStore implements Store {
   readonly #root: string
   /** Writes take turns in a few lanes, so that a first sync does not open thousands of files. */
   readonly #lanes: Promise<unknown>[] = Array.from({ length: WIDTH }, () => Promise.resolve())
+  #tightening: Promise<void> | undefined
   #writes = 0
 
   constructor(directory = 'crdt-data') {
@@ -48,6 +50,8 @@ export class FileStore implements Store {
   }
 
   async texts(parent: Key): Promise<string[]> {
+    // Every use of a store starts with reading its accounts.
+    await (this.#tightening ??= makePrivate(this.location))
     const [paths, texts]: [string[], string[]] = [[], []]
     await this.#walk(parent, TEXT, (path) => void paths.push(path))
     await forEach(paths, WIDTH, async (path) =>
@@ -148,7 +152,7 @@ export class FileStore implements Store {
 async function replaceFile(path: string, content: Uint8Array | string, isDurable: boolean): Promise<void> {
   const unfinished = join(dirname(path), randomUUID() + UNFINISHED)
   try {
-    const file = await open(unfinished, 'wx')
+    const file = await open(unfinished, 'wx', FILE_MODE)
     try {
       await file.writeFile(content)
       if (isDurable) await file.sync()

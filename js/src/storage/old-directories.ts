@@ -15,12 +15,12 @@ export function oldDirectoryName(name: string): string {
   return `${hint}-${createHash('sha256').update(name).digest('hex').slice(0, 32)}`
 }
 
+export const isOldDirectoryName = (name: string): boolean => /^[a-z0-9_]{1,40}-[0-9a-f]{32}$/.test(name)
+
 /** Lists the old directories by their names. */
 export async function oldDirectories(parent: string): Promise<Map<string, OldCopy>> {
   const entries = (await unlessMissing(readdir(parent, { withFileTypes: true }))) ?? []
-  const found = entries.filter(
-    (entry) => entry.isDirectory() && /^[a-z0-9_]{1,40}-[0-9a-f]{32}$/.test(entry.name),
-  )
+  const found = entries.filter((entry) => entry.isDirectory() && isOldDirectoryName(entry.name))
   return new Map(found.map(({ name }) => [name, oldDirectory(join(parent, name))]))
 }
 

@@ -45,7 +45,7 @@ export async function restarted(t, directory) {
 /** Makes every new file in a directory fail as on a full disk, until the returned function is called. */
 export function fillDisk(t, directory = '') {
   const { open } = files
-  files.open = (path, flags) => (flags === 'wx' && path.startsWith(directory) ? Promise.reject(Object.assign(new Error('no space left'), { code: 'ENOSPC' })) : open(path, flags))
+  files.open = (path, flags, mode) => (flags === 'wx' && path.startsWith(directory) ? Promise.reject(Object.assign(new Error('no space left'), { code: 'ENOSPC' })) : open(path, flags, mode))
   syncBuiltinESMExports()
   const makeRoom = () => {
     files.open = open
