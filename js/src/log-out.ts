@@ -4,7 +4,15 @@ import { checkFunction, checkOptions, checkString } from './check.js'
 import { confirmAndLeave, lastKeyOf, type Confirm } from './losses.js'
 import { init } from './init.js'
 import { forgetVaults, reopenVault } from './known-vaults.js'
-import { accountsAt, exclusively, listAccounts, removeAccount, type Account } from './storage/accounts.js'
+import {
+  accountsAt,
+  belongsTo,
+  exclusively,
+  isPersonal,
+  listAccounts,
+  removeAccount,
+  type Account,
+} from './storage/accounts.js'
 import { NESTED_ACCOUNT, NestedStore, VAULT_KEYS } from './storage/nested.js'
 import { explain, isTolerable, LOGGED_OUT, rethrow } from './storage/partition.js'
 import type { OldCopy, Store } from './storage/store.js'
@@ -22,6 +30,9 @@ export interface LogOutOptions extends LocalDataOptions {
   confirm?: Confirm | undefined
 }
 
+/** What is listed in place of the name of a document that is not the present user's. */
+const WITHHELD_NAME = "(another user's document)"
+
 /** The selected data, while it is open in this tab. */
 interface Selection {
   store: Store
@@ -30,6 +41,8 @@ interface Selection {
   vaults: Hub[]
   /** The vaults that they have keys for. */
   keys: { hub: Hub; id: string }[]
+  /** Those of the hubs and vaults that are not the present user's, so that their names must not be shown. */
+  foreign: Set<Hub>
   /** Nobody knows whose these are, so they are always selected. */
   old: Map<string, OldCopy>
 }
@@ -54,37 +67,49 @@ async function withSelection<Result>(
   const all = [
     ...new Map([...Hub.accountsIn(store), ...stored].map((account) => [account.id, account])).values(),
   ]
-  const isUsers = (account: Account) =>
-    user === undefined || account.user === user || account.subject === user
+  const isUsers = (account: Account) => user === undefined || belongsTo(account, user)
+  // If the app does not say who is present, it is the user who has opened something last.
+  const last = stored.find(isPersonal)
+  const present = user ?? last?.user ?? last?.subject
+  const isForeign = ({ data: { account } }: Hub) =>
+    present !== undefined && isPersonal(account) && !belongsTo(account, present)
   const hubs = (server === undefined ? all : accountsAt(all, addresses))
     .filter(isUsers)
     .map((account) => Hub.acquire(store, account))
+  const foreign = new Set(hubs.filter(isForeign))
   const vaults: Hub[] = []
   const keys: Selection['keys'] = []
   try {
     for (const hub of hubs) {
       for (const [, id = ''] of await hub.data.partition.keys([VAULT_KEYS]).catch(orNone([]))) {
         keys.push({ hub, id })
-        vaults.push(Hub.acquire(new NestedStore(store, hub.data.account, id), NESTED_ACCOUNT))
+        const vault = Hub.acquire(new NestedStore(store, hub.data.account, id), NESTED_ACCOUNT)
+        vaults.push(vault)
+        if (foreign.has(hub)) foreign.add(vault)
       }
     }
-    return await work({ store, hubs, vaults, keys, old })
+    return await work({ store, hubs, vaults, keys, foreign, old })
   } finally {
     for (const hub of [...hubs, ...vaults]) hub.release()
   }
 }
 
-async function unsentIn({ hubs, vaults, old }: Selection): Promise<Unsent[]> {
+async function unsentIn({ hubs, vaults, foreign, old }: Selection): Promise<Unsent[]> {
   const found: Unsent[] = []
-  for (const { data } of [...vaults, ...hubs]) {
+  for (const hub of [...vaults, ...hubs]) {
+    const { data } = hub
     await data.copies.settle()
     // Other processes do not announce their writes.
     await data.reload().catch((cause: unknown) => isTolerable(explain(cause)) || rethrow(cause))
-    found.push(
+    const unsent = [
       ...data.states.unsent(),
       ...data.states.dropped(),
       ...Array.from(data.copies.unreadable, ([name, error]) => ({ name, edits: 1, attachments: 0, error })),
-    )
+    ]
+    for (const each of unsent)
+      found.push(
+        foreign.has(hub) ? { name: WITHHELD_NAME, edits: each.edits, attachments: each.attachments } : each,
+      )
   }
   for (const [id, copy] of old) {
     const edits = await countEdits(copy)

@@ -13,6 +13,7 @@ import type { Replica, Spans } from './storage/replica.js'
 import { replayChanges } from './sync/changes.js'
 import { Coordinator } from './sync/coordinator.js'
 import { checkSettings, signIn } from './sync/sign-in.js'
+import { TokenSource } from './sync/token.js'
 import type { Value } from './types.js'
 
 const OUTDATED: StatusError = {
@@ -88,11 +89,13 @@ async function download(own: Coordinator, name: string, options: ReviewOptions):
   const { signal: given } = checkOptions(options, ['signal'])
   const signal = AbortSignal.any([own.signal, ...(given ? [given] : [])])
   signal.throwIfAborted()
-  const target = own.scope?.target
-  if (target === undefined) throw new SyncError(NO_SERVER)
-  const server = target.servers.map(({ href }) => href)
-  const token = () => target.token.get(signal)
-  const settings = checkSettings({ server, token, store: new MemoryStore() })
+  const { scope } = own
+  if (scope === undefined) throw new SyncError(NO_SERVER)
+  const { servers, user, token } = scope.target
+  const settings = checkSettings(
+    { server: servers.map(({ href }) => href), user, store: new MemoryStore() },
+    new TokenSource(() => scope.authorize(signal), token.subject),
+  )
 
   const doc = new Doc()
   const fresh = new Coordinator(doc.engine, name, await signIn(settings, { name, isPrefix: false }))

@@ -23,6 +23,7 @@ export type SyncErrorCode =
   | 'closed'
   | 'crashed'
   | 'wrong-user'
+  | 'user-required'
   | 'logged-out'
   | 'unsent-edits'
   | 'edits-dropped'
@@ -90,6 +91,7 @@ const REFUSALS: readonly SyncErrorCode[] = [
   'closed',
   'crashed',
   'wrong-user',
+  'user-required',
   'logged-out',
   'attachment-damaged',
   'unsent-edits',
@@ -119,6 +121,18 @@ export const FORBIDDEN: StatusError = {
 export const READ_ONLY: StatusError = {
   code: 'read-only',
   message: 'the daemon allows this client to read the document, but not to write it',
+}
+
+export const WRONG_USER: StatusError = {
+  code: 'wrong-user',
+  message:
+    'the local data belongs to another user than the token or cookie; open it again as the user who is signed in',
+}
+
+export function userRequired(reason: string): StatusError {
+  const advice =
+    'pass the id of the signed-in user as the option user, or any fixed name if the app has no users'
+  return { code: 'user-required', message: `the local data needs an owner, and ${reason}; ${advice}` }
 }
 
 export const DROPPED: StatusError = {

@@ -284,7 +284,7 @@ export class Workspace<Row = unknown> {
 
   /** Whether the local data is no longer, or has never been, that of the app's user. */
   get #isOthers(): boolean {
-    return this.#endedBy?.code === 'logged-out' || this.#scope?.target.token.isGuessWrong === true
+    return this.#endedBy?.code === 'logged-out' || this.#endedBy?.code === 'user-required'
   }
 
   get #data(): LocalData {

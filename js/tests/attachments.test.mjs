@@ -309,7 +309,7 @@ test('files follow the rights of their document', async t => {
   await assert.rejects((await openDoc(t, { server: daemon.url })).attachment(file), { code: 'unauthorized' })
 
   let grant = { read: ['notes/a'] }
-  const reader = await openDoc(t, { server: daemon.url, token: () => sign({ sub: 'bob', ...grant }) })
+  const reader = await openDoc(t, { server: daemon.url, user: 'bob', token: () => sign({ sub: 'bob', ...grant }) })
   await assertFile(reader.attachment(file), file)
   for (const change of [() => reader.attach(randomBytes(100)), () => reader.deleteAttachment(file)]) {
     await change()

@@ -188,14 +188,14 @@ test('a refused origin and token are explained, an expired token is replaced, an
   await add(anonymous, 'a')
   await anonymous.evaluate(async server => {
     await doc.close()
-    await start({ server, token: () => new Promise(() => {}) })
+    await start({ server, user: 'ada', token: () => new Promise(() => {}) })
   }, daemon.url)
 
   const tab = await profile.newPage()
   let calls = 0
   const shortLived = () => promisify(execFile)(BINARY, ['access-token', '--keys', keys, '--write', 'notes', '--for', '2s']).then(({ stdout }) => stdout)
   const tokenUrl = await serveTokens(t, () => (++calls === 1 ? shortLived() : sign({ write: ['notes'] })))
-  await load(tab, { server: daemon.url, tokenUrl })
+  await load(tab, { server: daemon.url, user: 'ada', tokenUrl })
   await expectIn([tab], items, ['a'])
   // The daemon notices the expiry with the next message. The other tab may have the lock for a moment.
   await until('the token was replaced', () => add(tab, 'b').then(() => calls > 1), 200)
@@ -205,12 +205,12 @@ test('a refused origin and token are explained, an expired token is replaced, an
   await anonymous.evaluate(async options => {
     await doc.close()
     await (await start(options)).whenSynced()
-  }, { server: daemon.url, token: sign({ read: ['notes'] }) })
+  }, { server: daemon.url, user: 'ada', token: sign({ read: ['notes'] }) })
   await tab.evaluate(async options => {
     await start(options)
     doc.set('items').add('c')
     await doc.whenSynced()
-  }, { server: daemon.url, token: sign({ write: ['notes'] }) })
+  }, { server: daemon.url, user: 'ada', token: sign({ write: ['notes'] }) })
   await expectIn([anonymous], status, SYNCED)
 })
 

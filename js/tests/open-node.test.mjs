@@ -240,7 +240,7 @@ test('every valid name gets a directory of its own, and wrong options throw', as
 test('a token that does not allow the edits is reported, and the edits wait for a better one', async t => {
   const [{ daemon, sign }, directory] = [await daemonWithKeys(t), newDirectory(t)]
   let token = () => Promise.reject(new Error('not logged in'))
-  const doc = await openDoc(t, { directory, server: daemon.url, token: () => token() })
+  const doc = await openDoc(t, { directory, server: daemon.url, user: 'ada', token: () => token() })
   assert.match((await hasError(doc, 'token-failed')).message, /not logged in/)
   token = () => 'nonsense'
   await assert.rejects(doc.whenSynced(), { code: 'unauthorized' })

@@ -84,7 +84,7 @@ test('a page from the server hydrates, opens its document once, follows it, and 
   await daemon.stop('SIGKILL')
   await restart()
   const token = sign({ sub: 'ada', write: ['*'] })
-  const options = { name: 'notes', server: daemon.url, token }
+  const options = { name: 'notes', server: daemon.url, user: 'ada', token }
   const html = renderToString(createElement(components.Notes, { options }))
   assert.equal(html, '<p>loading|offline 0|</p>')
 

@@ -113,7 +113,7 @@ test('a document whose access is withdrawn says so, also after an offline start,
   const backend = new Backend(daemon, sign({ write: ['*'] }))
   for (const name of ['notes/web/1', 'notes/hiring/1']) await backend.put(name, { title: name })
   let write = ['notes/*']
-  const options = { server: wire.url, directory: newDirectory(t), token: () => sign({ sub: 'ada', write }) }
+  const options = { server: wire.url, directory: newDirectory(t), user: 'ada', token: () => sign({ sub: 'ada', write }) }
   const before = await openNotes(t, options)
   await before.whenSynced()
   const results = []
@@ -141,7 +141,7 @@ test('a refusal stays in the status while the daemon is away, but does not make 
   const { daemon, sign } = await daemonWithKeys(t)
   const wire = await Wire.start(t, daemon)
   let claims = { read: ['notes/*'] }
-  const notes = await openNotes(t, { server: wire.url, token: () => sign({ sub: 'ada', ...claims }) })
+  const notes = await openNotes(t, { server: wire.url, user: 'ada', token: () => sign({ sub: 'ada', ...claims }) })
   await setTitle(notes, 'notes/a', 'Not allowed yet')
   await assert.rejects(notes.whenSynced(), { code: 'read-only' })
   wire.disconnect()
@@ -357,7 +357,7 @@ test('the documents of a prefix that is withdrawn as a whole say so, and one tha
   const { daemon, sign } = await daemonWithKeys(t)
   await new Backend(daemon, sign({ write: ['*'] })).fill(2)
   let write = ['notes/*']
-  const notes = await openNotes(t, { server: daemon.url, token: () => sign({ sub: 'ada', write }) })
+  const notes = await openNotes(t, { server: daemon.url, user: 'ada', token: () => sign({ sub: 'ada', write }) })
   await notes.whenSynced()
   write = ['other/*']
   notes.retry()

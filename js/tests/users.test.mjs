@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { listUnsent, logOut } from '@sync-daemon/crdt'
+import { createVault, listVaults } from '@sync-daemon/crdt/vault'
 import { Backend, copyOf, eventually, filesIn, namesOf, newDirectory, openDoc, openNotes, restarted, setTitle, SYNCED, test, titlesOf, visit } from './support/devices.mjs'
 import { FIRST_LAYOUT, OLD_CONTENTS, OLD_UNSENT, oldDirectoryOf } from './support/first-layout.mjs'
 import { Daemon, daemonWithKeys } from './support/index.mjs'
@@ -95,55 +97,86 @@ test('the option user keeps the users of opaque tokens apart, without waiting fo
   for (const token of ['renewed', never, undefined]) {
     for (const user of ['ada', 'bob']) assert.deepEqual(await read(t, { ...device, user, token }), { user })
   }
-  assert.deepEqual(await read(t, { ...device, token: 'opaque' }), {})
   assert.deepEqual(await read(t, device), {})
   assert.ok(filesIn(device.directory).every(path => !readFileSync(path).includes('secret-of')), 'no token is stored')
 })
 
-test('a token function selects its user, and one that fails or hangs gets the user who was there last', async t => {
-  const { wire, backend, device, ada, bob } = await setUp(t)
-  wire.disconnect()
-  await write(t, { ...device, token: async () => ada.token }, { user: 'ada' })
-  await write(t, { ...device, token: () => bob.token }, { user: 'bob' })
-  assert.deepEqual(await read(t, { ...device, token: async () => ada.token }), { user: 'ada' })
-
-  const directory = await restarted(t, device.directory)
-  let token = () => Promise.reject(new Error('the backend is away'))
-  const doc = await openDoc(t, { ...device, directory, token: () => token() })
-  await eventually(() => [doc.toJSON(), errorOf(doc)], [{ user: 'ada' }, 'token-failed'])
-  assert.deepEqual(await read(t, { ...device, directory: copyOf(t, directory), token: () => new Promise(() => {}) }), { user: 'ada' })
-  token = () => ada.token
-  wire.connect()
-  await doc.whenSynced()
-  assert.deepEqual([await backend.read('notes/a'), await backend.authors('notes/a')], [{ user: 'ada' }, ['ada']])
+test('a token function or an opaque token is refused without the option user, before anything is stored', async t => {
+  const device = await offlineDevice(t)
+  const starts = [options => openDoc(t, options), options => openNotes(t, options), options => createVault({ ...options, name: 'Ada' }), listVaults]
+  for (const start of starts) {
+    for (const token of ['opaque', () => assert.fail('it is not asked')]) await assert.rejects(start({ ...device, token }), { code: 'user-required', message: /option user/ })
+  }
+  assert.deepEqual(readdirSync(device.directory), [])
 })
 
-test("a token that turns out to be another user's is not used", async t => {
+test('what was stored without the option user goes to its subject, however slow the token is', async t => {
   const { wire, backend, device, ada, bob } = await setUp(t)
   wire.disconnect()
-  await write(t, ada, { byAda: true })
+  await write(t, ada, { user: 'ada' })
+  await write(t, bob, { user: 'bob' })
   const directory = await restarted(t, device.directory)
+  const renamed = copyOf(t, directory)
+  const never = () => new Promise(() => {})
+  assert.deepEqual(await read(t, { ...device, directory, user: 'eve', token: never }), {})
+  assert.deepEqual(await read(t, { ...device, directory, user: 'ada', token: never }), { user: 'ada' })
+
+  // Another name than the subject finds the data once a daemon has accepted a token.
   wire.connect()
+  const slow = { ...device, directory: renamed, user: 'Robert', token: () => sleep(1200, bob.token) }
+  await (await openDoc(t, slow)).whenSynced()
+  await (await openDoc(t, slow)).whenSynced()
+  assert.deepEqual([await backend.read('notes/a'), await backend.authors('notes/a')], [{ user: 'bob' }, ['bob']])
+})
 
-  let answer
-  const late = new Promise(resolve => (answer = resolve))
-  const notes = await openNotes(t, { ...device, directory, token: () => late })
-  assert.deepEqual(namesOf(notes.list()), ['notes/a'])
-  const doc = await notes.open('notes/a')
-  answer(bob.token)
-  await assert.rejects(notes.whenSynced(), { code: 'wrong-user' })
-  await eventually(() => [notes.list(), notes.unsent(), titlesOf(notes), doc.toJSON()], [[], [], [], {}])
-  await notes.close()
+test('what was stored under tokens that name nobody goes to the first user, and to no later one', async t => {
+  const { wire, sign, device } = await setUp(t)
+  const doc = await openDoc(t, { ...device, token: sign({ write: ['*'] }) })
+  await doc.whenSynced()
+  wire.disconnect()
+  doc.put('unsent', true)
+  await doc.close()
+  const offline = { ...device, directory: await restarted(t, device.directory), token: () => Promise.reject(new Error('offline')) }
+  assert.deepEqual([await read(t, { ...offline, user: 'ada' }), await read(t, { ...offline, user: 'bob' })], [{ unsent: true }, {}])
+})
 
-  const again = await openNotes(t, { ...device, directory, token: () => late })
-  await again.whenSynced()
-  assert.deepEqual([again.list(), await backend.read('notes/a'), await listUnsent({ directory })], [[], 404, [unsent('notes/a', 1)]])
+test("a user is refused with another's token, and takes none of the other's data", async t => {
+  const { wire, device, ada, bob } = await setUp(t)
+  wire.disconnect()
+  await write(t, ada, { user: 'ada' })
+  await write(t, bob, { user: 'bob' })
+  await assert.rejects(openDoc(t, { ...bob, user: 'ada' }), { code: 'wrong-user' })
+  for (const user of ['ada', 'bob']) assert.deepEqual(await read(t, { ...device, user }), { user })
+})
+
+test("without a server, only the user gets the user's copy", async t => {
+  const { device: { directory }, ada, bob } = await setUp(t)
+  await write(t, ada, { byAda: true })
+  for (const options of [{}, { user: 'bob' }, { token: bob.token }]) assert.deepEqual(await read(t, { directory, ...options }), {})
+  for (const options of [{ user: 'ada' }, { token: ada.token }]) assert.deepEqual(await read(t, { directory, ...options }), { byAda: true })
+
+  await write(t, { directory, name: 'local' }, { byNobody: true })
+  assert.deepEqual([await read(t, { directory, name: 'local', user: 'bob' }), await read(t, { directory, name: 'local', user: 'ada' })], [{ byNobody: true }, {}])
+})
+
+test("a guest's tab is closed when a user takes over its data", async t => {
+  const device = await offlineDevice(t)
+  const guest = await openDoc(t, device)
+  await write(t, { ...device, user: 'ada' }, { byAda: true })
+  await eventually(() => [errorOf(guest), guest.toJSON()], ['wrong-user', {}])
+})
+
+test("the next user is not told the names of the previous user's unsent documents", async t => {
+  const device = await offlineDevice(t)
+  for (const user of ['ada', 'bob']) await write(t, { ...device, user, name: `notes/${user}` }, { user })
+  assert.deepEqual(namesOf(await listUnsent(device)), ['notes/bob', "(another user's document)"])
+  await assert.rejects(logOut(device), error => error.code === 'unsent-edits' && !error.message.includes('ada'))
 })
 
 test('a token function that changes its user does not send the open copy', async t => {
   const { wire, backend, device, ada, bob } = await setUp(t)
   let token = ada.token
-  const doc = await openDoc(t, { ...device, token: () => token })
+  const doc = await openDoc(t, { ...device, user: 'ada', token: () => token })
   await doc.whenSynced()
   wire.disconnect()
   token = bob.token
@@ -360,9 +393,9 @@ const ERROR_PAGE = '<h1>Bad Gateway</h1>'
 for (const user of ['ada', undefined]) {
   const naming = user ? 'with' : 'without'
 
-  test(`an error page in place of the first token does not lock the user out, ${naming} the option user`, async t => {
+  test(`an error page in place of the first token does not lock out a user who returns ${naming} the option user`, async t => {
     const { backend, device, ada } = await setUp(t)
-    const first = await openDoc(t, { ...device, user, token: () => ERROR_PAGE })
+    const first = await openDoc(t, { ...device, user: 'ada', token: () => ERROR_PAGE })
     first.put('title', 'Crash')
     await assert.rejects(first.whenSynced(), { code: 'unauthorized' })
     await first.close()
@@ -371,14 +404,14 @@ for (const user of ['ada', undefined]) {
     assert.deepEqual(await backend.read('notes/a'), { title: 'Crash' })
   })
 
-  test(`an error page in place of a later token leaves the user's data open, ${naming} the option user`, async t => {
+  test(`an error page in place of a later token leaves open the data that was stored ${naming} the option user`, async t => {
     const { backend, device, ada } = await setUp(t)
     const first = await openDoc(t, { ...ada, user })
     first.put('title', 'Crash')
     await first.whenSynced()
     await first.close()
     let token = ERROR_PAGE
-    const doc = await openDoc(t, { ...device, user, token: () => token, directory: await restarted(t, device.directory) })
+    const doc = await openDoc(t, { ...device, user: 'ada', token: () => token, directory: await restarted(t, device.directory) })
     assert.equal(doc.get('title'), 'Crash')
     doc.put('title', 'Mended')
     await assert.rejects(doc.whenSynced(), { code: 'unauthorized' })
@@ -431,7 +464,7 @@ test('a token function that gets no answer is no error while the daemon gives no
   const { wire, device } = await setUp(t)
   const { port } = await Daemon.create(t)
   wire.disconnect()
-  const doc = await openDoc(t, { ...device, token: () => fetch(`http://127.0.0.1:${port}/token`) })
+  const doc = await openDoc(t, { ...device, user: 'ada', token: () => fetch(`http://127.0.0.1:${port}/token`) })
   await eventually(() => doc.status, { state: 'offline', unsynced: 0 })
   wire.connect()
   await eventually(() => errorOf(doc), 'token-failed')

@@ -368,7 +368,7 @@ test('useOpen keeps its document for a renewed token, and leaves it for another 
   await expectIn([tab], text, 'byAda,byBob,unsent|synced')
 })
 
-test('useWorkspace follows a token function of another user, and a new token after a logout', async t => {
+test('useWorkspace follows another user with a token function, and a new token after a logout', async t => {
   const { sign, ada, bob, backend, profile } = await setUpUsers(t)
   const tab = await newTab(profile)
   const showWithFunction = ({ token, ...options }) =>
@@ -378,12 +378,16 @@ test('useWorkspace follows a token function of another user, and a new token aft
     }, [options, token])
   for (const [user, options] of Object.entries({ ada, bob })) {
     await tab.evaluate(() => (globalThis.before = globalThis.doc))
-    await showWithFunction(options)
+    await showWithFunction({ ...options, user })
     await tab.waitForFunction(() => globalThis.doc && globalThis.doc !== globalThis.before)
     await tab.evaluate(title => (doc.put('title', title), doc.whenSynced()), user)
   }
   assert.deepEqual((await backend.authors('notes/a')).sort(), ['ada', 'bob'])
 
+  await show(tab, 'Notes', { options: ada })
+  await expectIn([tab], text, 'bob of 1')
+  await showWithFunction(bob)
+  await expectIn([tab], text, 'user-required')
   await show(tab, 'Notes', { options: ada })
   await expectIn([tab], text, 'bob of 1')
   await tab.evaluate(() => crdt.logOut())

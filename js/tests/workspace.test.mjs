@@ -373,7 +373,7 @@ test('a read-only document does not stop the others, and retry sends it with a n
   const backend = new Backend(daemon, sign({ write: ['*'] }))
   await backend.fill(2)
   let write = ['notes/001']
-  const notes = await openNotes(t, { server: daemon.url, token: () => sign({ sub: 'ada', read: ['notes/*'], write }) })
+  const notes = await openNotes(t, { server: daemon.url, user: 'ada', token: () => sign({ sub: 'ada', read: ['notes/*'], write }) })
   await notes.whenSynced()
   for (const name of ['notes/000', 'notes/001']) await setTitle(notes, name, 'mine')
   await assert.rejects(notes.whenSynced(), { code: 'read-only', message: /^notes\/000/ })
@@ -522,7 +522,7 @@ test('documents with tokens of their own sync side by side, also once they are c
   const { daemon, sign } = await daemonWithKeys(t)
   const [wire, backend, directory] = [await Wire.start(t, daemon), new Backend(daemon, sign({ read: ['*'] })), newDirectory(t)]
   const names = range(12).map(noteName)
-  const docs = await Promise.all(names.map(name => openDoc(t, { name, directory, server: wire.url, token: () => sign({ sub: 'ada', write: [name] }) })))
+  const docs = await Promise.all(names.map(name => openDoc(t, { name, directory, server: wire.url, user: 'ada', token: () => sign({ sub: 'ada', write: [name] }) })))
   const contents = () => Promise.all(names.map(name => backend.read(name)))
   for (const doc of docs) doc.put('title', 'open')
   await Promise.all(docs.map(doc => doc.whenSynced()))

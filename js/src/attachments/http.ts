@@ -1,7 +1,7 @@
 // The requests for attachments. `docs/reference/routes.md` describes the routes.
 
 import { messageOf, SyncError, type SyncErrorCode } from '../status.js'
-import { blamesFullDisk, isReachable } from '../sync/server.js'
+import { blamesFullDisk, isReachable, withSubject, type Credentials } from '../sync/server.js'
 import { sleep } from '../tasks.js'
 import type { FileId } from './local.js'
 
@@ -12,9 +12,8 @@ const ASK_EVERY_MS = 15_000
 /** An upload that takes longer than this for each byte is lost, even if the daemon answers other requests. */
 const SLOWEST_MS_PER_BYTE = 4
 
-export interface Access {
+export interface Access extends Credentials {
   readonly server: URL
-  readonly token: string
   /** The id by which the daemon knows the local document with a name. */
   readonly idOf: (name: string) => string
 }
@@ -115,7 +114,7 @@ export class Watchdog {
 
 /** Rejects with a `Refusal`, or with another `SyncError` if there is no answer. */
 export async function request(
-  { server, token, idOf }: Access,
+  { server, token, subject, idOf }: Access,
   { name, hash, copy }: FileId,
   options: RequestOptions,
 ): Promise<Response> {
@@ -124,6 +123,7 @@ export async function request(
     server.href.replace(/^ws/, 'http'),
   )
   if (copy !== undefined) url.searchParams.set('copy', copy)
+  withSubject(url, subject)
   const headers = {
     accept: 'application/problem+json, */*',
     ...options.headers,

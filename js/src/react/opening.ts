@@ -1,13 +1,12 @@
 // Keeps a document or a workspace open for as long as a component is mounted, and for the user that its token names.
 
-import { useEffect, useInsertionEffect, useMemo, useRef, useState, useSyncExternalStore } from 'react'
+import { useEffect, useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react'
 
 import type { SyncOptions } from '../sync/sign-in.js'
 import { SyncError, type Status } from '../status.js'
-import { grantOf, subjectOf, TokenSource, type Token } from '../sync/token.js'
+import { grantOf, isOpaque, subjectOf, TokenSource, type Token } from '../sync/token.js'
 import type { Unsubscribe } from '../types.js'
 import { constant, type Store } from './store.js'
-import { UserWatcher } from './user-watcher.js'
 
 interface Openable {
   onStatus(listener: (status: Status) => void): Unsubscribe
@@ -26,7 +25,7 @@ const LOADING = Object.freeze({ value: undefined, error: undefined })
 interface Policy {
   /** Whether what was opened belongs to a user who is no longer signed in. */
   hasSignedOut(): boolean
-  /** Whether to open again when the token turns out to be another user's. */
+  /** Whether to open again when a user has taken over the data of this guest. */
   followsUser: boolean
 }
 
@@ -79,7 +78,8 @@ export class OpeningStore<Value extends Openable> implements Store<Opening<Value
     }
     const watch = ({ error }: Status) => {
       if (isWanted && error?.code === 'wrong-user' && this.#policy.followsUser) this.restart()
-      else if (error?.code === 'logged-out') settle({ value: undefined, error: new SyncError(error) })
+      else if (error?.code === 'logged-out' || error?.code === 'user-required')
+        settle({ value: undefined, error: new SyncError(error) })
     }
     // StrictMode unsubscribes at once and subscribes again. After waiting for that, only the second subscription opens.
     const opening = Promise.resolve()
@@ -115,14 +115,18 @@ export function useOpening<Options extends SyncOptions, Value extends Openable>(
 ): Opening<Value> {
   const token = options?.token ?? undefined
   const latest = useRef<{ token: Token | undefined; user: string | undefined }>({ token, user: undefined })
-  // A function is taken to be for the same user as the token before it, until it returns a token for another.
+  // A function is for the same user as the token before it, because the option `user` is the same.
   const subject =
     typeof token === 'function' ? undefined : subjectOf(typeof token === 'string' ? token : undefined)
   const user =
     subject === null
       ? undefined
       : (subject === undefined && latest.current.user) || JSON.stringify([subject, options?.user])
-  const identity = options && JSON.stringify([user, options.user])
+  // Without that option, a token that does not say whose it is must be refused, and not pass for the one before it.
+  const isNameless =
+    options?.user === undefined &&
+    (typeof token === 'function' || (typeof token === 'string' && isOpaque(token)))
+  const identity = options && JSON.stringify([user, options.user, isNameless])
   const signedInAs = useRef(identity)
   useInsertionEffect(() => {
     // Without options, what was open sends its last edits with the token that it had.
@@ -131,29 +135,15 @@ export function useOpening<Options extends SyncOptions, Value extends Openable>(
     signedInAs.current = identity
   })
 
-  const [watcher] = useState(() => new UserWatcher())
   const store = useMemo(() => {
     if (options === undefined) return undefined
     const hasSignedOut = () => signedInAs.current !== identity
     const ask = async () => {
       if (hasSignedOut()) throw new Error('the user has signed out')
       const { token } = latest.current
-      const value = typeof token === 'function' ? await token() : token
-      watcher.record(token, value)
-      return value
+      return typeof token === 'function' ? token() : token
     }
-    let isFirst = true
-    const source = () => {
-      // After a change of user, the new one is known already, however slow the function is.
-      const subject =
-        typeof latest.current.token !== 'function'
-          ? subjectOf(latest.current.token)
-          : isFirst
-            ? undefined
-            : watcher.subject
-      isFirst = false
-      return new TokenSource(ask, subject)
-    }
+    const source = () => new TokenSource(ask, subject)
     return new OpeningStore(() => open(options, source()), {
       hasSignedOut,
       followsUser: options.user === undefined,
@@ -168,10 +158,5 @@ export function useOpening<Options extends SyncOptions, Value extends Openable>(
       store?.handleNewToken(before === undefined || grantOf(before) !== grantOf(text))
     used.current = { store, text }
   }, [store, text])
-  useEffect(() => {
-    if (typeof token === 'function' && store !== undefined && options?.user === undefined)
-      return watcher.check(token, store.restart.bind(store))
-    return undefined
-  }, [store, token])
   return useOpeningStore(store)
 }

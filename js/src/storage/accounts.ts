@@ -2,6 +2,7 @@
 
 import { isEqual } from '../equal.js'
 import { hashOf } from '../hash.js'
+import { SyncError, WRONG_USER } from '../status.js'
 import { webLocks } from '../web-locks.js'
 import { parseAll, type Key, type Store } from './store.js'
 
@@ -11,7 +12,10 @@ export interface Account {
   readonly servers: readonly string[]
   /** The `user` option. */
   readonly user?: string | undefined
-  /** The `sub` claim of its tokens, which is empty if they have none. With neither this nor a user, it is a guest's. */
+  /**
+   * The `sub` claim of its tokens, or else whom a daemon takes it for. It is empty if there is a token, but neither names anybody.
+   * With neither this nor a user, it is a guest's.
+   */
   readonly subject?: string | undefined
   /** Whether a daemon has accepted a token with that subject. Earlier releases did not record this. */
   readonly isAccepted?: boolean | undefined
@@ -38,6 +42,9 @@ export const dataKey = (id: string): Key => ['data', id]
 
 export const isGuest = ({ user, subject }: Account): boolean => user === undefined && subject === undefined
 
+/** Whether it is known to be the data of one person. That of a guest, or of an app without users, is not. */
+export const isPersonal = ({ user, subject }: Account): boolean => Boolean(user ?? subject)
+
 /**
  * Whether an account refuses the tokens of other subjects. Whatever a token function returns has a subject, even an
  * error page, so a subject that no daemon has accepted counts only where nothing else keeps the users apart.
@@ -50,6 +57,27 @@ function isBound({ user, subject, isAccepted }: Account): boolean {
 
 /** Whether the first user who signs in may take an account over. */
 const isUnclaimed = (account: Account): boolean => account.user === undefined && !isBound(account)
+
+/** Whether it is the data of the person with this name, which is the `user` option or a subject. */
+export function belongsTo(account: Account, name: string): boolean {
+  return account.user === name || (account.subject === name && isBound(account))
+}
+
+/** Whether a subject is somebody else than the owner of an account. The `user` option need not be spelt like the subject. */
+export function isStranger(all: readonly Account[], account: Account, subject: string): boolean {
+  // The app's own word outweighs an earlier token, and a token without a subject does not contradict it.
+  if (account.user !== undefined && [account.user, ''].includes(subject)) return false
+  if (account.subject === subject && isBound(account)) return false
+  if (isBound(account)) return true
+  const others = accountsAt(all, account.servers).filter(({ id }) => id !== account.id)
+  if (account.user === undefined) return account.subject !== subject && !others.every(isUnclaimed)
+  const named = others.filter(({ user }) => user !== undefined && user !== account.user)
+  // The other users show that this app names them by their subjects.
+  if (named.some((other) => other.user === subject || other.user === other.subject)) return true
+  // Several users may share one token, but a user does not change over to the token of another.
+  const isChange = Boolean(account.subject) && account.subject !== subject
+  return isChange && named.some((other) => other.subject === subject)
+}
 
 /** Works out for the accounts of earlier releases whether a daemon has accepted their subjects. */
 export async function upgradeAccounts(store: Store, all: readonly Account[]): Promise<void> {
@@ -102,19 +130,29 @@ function ownAccounts(candidates: readonly Account[], { servers, user, subject }:
   if (servers.length === 0) return candidates.filter((account) => account.user === user)
   // A guest who signs in keeps the data.
   if (candidates.every(subject === null ? isGuest : isUnclaimed)) return [...candidates]
-  const hasSubject = (account: Account) => typeof subject === 'string' && account.subject === subject
-  if (user !== undefined)
-    return candidates.filter((account) =>
-      account.user === undefined ? hasSubject(account) : account.user === user,
+  const unnamed = candidates.filter((account) => account.user === undefined)
+  if (subject === null && user === undefined) return unnamed.filter(isGuest)
+  if (user === undefined) {
+    // If several users have shared the token, it does not say which of them is here.
+    const named = candidates.filter(
+      (account) => account.user !== undefined && Boolean(subject) && belongsTo(account, subject ?? ''),
     )
-  if (subject === null) return candidates.filter(isGuest)
-  if (subject === undefined) return candidates.filter((account) => !isUnclaimed(account)).slice(0, 1)
-  const own = candidates.filter(
-    (account) => hasSubject(account) && (subject !== '' || account.user === undefined),
-  )
-  return own.filter(
-    (account) => account.user === undefined || account.user === own.find((it) => it.user !== undefined)?.user,
-  )
+    const isOneUser = new Set(named.map((account) => account.user)).size === 1
+    return candidates.filter((account) =>
+      account.user === undefined
+        ? account.subject === subject
+        : named.includes(account) && (isOneUser || account.user === subject),
+    )
+  }
+  // What was stored without `user` has only a subject. The token decides only if the device does not know this user's.
+  const own = candidates.filter((account) => account.user === user)
+  const subjects = [user, ...own.filter(isBound).map((account) => account.subject)]
+  if (subject && !candidates.some((account) => isBound(account) && subjects.includes(account.subject)))
+    subjects.push(subject)
+  // Tokens that name nobody have left no trace of their owner, so their data goes to the first user.
+  const isFirst = !candidates.some((account) => isPersonal(account) && !belongsTo(account, user))
+  if (isFirst && !subject) subjects.push('')
+  return [...own, ...unnamed.filter((account) => !isGuest(account) && subjects.includes(account.subject))]
 }
 
 /** An account that is not stored yet. Its id depends on the owner alone, so that two processes agree on it without a lock. */
@@ -129,7 +167,10 @@ export function newAccount(
   return typeof subject === 'string' ? { ...account, subject, isAccepted: false } : account
 }
 
-/** The owner's account, and any others that have turned out to be the same owner's. It must run `exclusively`. */
+/**
+ * The owner's account, and any others that have turned out to be the same owner's. It rejects if the owner's user and subject are
+ * known to be different people. It must run `exclusively`.
+ */
 export async function findAccount(
   store: Store,
   owner: Owner,
@@ -140,6 +181,12 @@ export async function findAccount(
   const found = own.find(({ id }) => !ended.includes(id))
   const base =
     found ?? newAccount(owner, (id) => ended.includes(id) || all.some((account) => account.id === id))
+  if (
+    owner.user !== undefined &&
+    owner.subject &&
+    isStranger(all, { ...base, user: owner.user }, owner.subject)
+  )
+    throw new SyncError(WRONG_USER)
   const isPrevious = (address: string) => owner.previous.includes(address) && !owner.servers.includes(address)
   const addresses = [base, ...own].flatMap(({ servers }) => servers)
   const isNewSubject = Boolean(owner.subject) && owner.subject !== base.subject && !isBound(base)
@@ -148,7 +195,7 @@ export async function findAccount(
     ...(isNewSubject && { subject: owner.subject ?? undefined, isAccepted: false }),
     servers: [...new Set([...addresses.filter((address) => !isPrevious(address)), ...owner.servers])],
     user: base.user ?? owner.user,
-    turn: found !== undefined && found === candidates[0] ? found.turn : (all[0]?.turn ?? 0) + 1,
+    turn: found !== undefined && found === all[0] ? found.turn : (all[0]?.turn ?? 0) + 1,
     movedAt: addresses.some(isPrevious) ? Date.now() : base.movedAt,
   }
   // With a full store, the account is written along with its first data.
@@ -157,7 +204,7 @@ export async function findAccount(
   return { account, others: own.filter((other) => other !== found) }
 }
 
-/** An account of the user that has a document with this name or prefix. One without a server is preferred. */
+/** An account of the user, or else of nobody, that has a document with this name or prefix. One without a server is preferred. */
 export async function findHolder(
   store: Store,
   all: readonly Account[],
@@ -168,7 +215,7 @@ export async function findHolder(
   const local = accountsAt(all, []).filter((account) => account.user === user)
   const synced = all.filter(
     (account) =>
-      account.servers.length > 0 && (user === undefined || (account.user ?? account.subject) === user),
+      account.servers.length > 0 && (user === undefined ? !isPersonal(account) : belongsTo(account, user)),
   )
   for (const account of [...local, ...synced]) {
     const parent = [...dataKey(account.id), 'records']
@@ -190,16 +237,9 @@ export async function admitSubject(
 ): Promise<Account | undefined> {
   const all = await listAccounts(store).catch(() => [])
   const account = all.find(({ id }) => id === known.id) ?? known
-  if (account.subject === subject) {
-    if (!isAccepted) return account
-  } else {
-    // The app has said whose data this is, and the token does not contradict it.
-    if (subject === '' && account.user !== undefined) return account
-    // The app's own word outweighs an earlier token.
-    if (isBound(account) && subject !== account.user) return undefined
-    if (account.user === undefined && !accountsAt(all, account.servers).every(isUnclaimed)) return undefined
-    if (subject === '' && !isAccepted) return account
-  }
+  if (isStranger(all, account, subject)) return undefined
+  const isNews = account.subject === subject ? isAccepted : subject !== '' || isAccepted
+  if (!isNews || (subject === '' && account.user !== undefined)) return account
   const admitted = { ...account, subject, isAccepted }
   await saveAccount(store, admitted).catch(() => undefined)
   return admitted

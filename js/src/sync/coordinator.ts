@@ -1,6 +1,6 @@
 import type { Engine } from '../engine.js'
 import { newReplicaId } from '../replica-id.js'
-import { isGuest, type Account } from '../storage/accounts.js'
+import { isGuest, isPersonal, type Account } from '../storage/accounts.js'
 import type { StoredRecord } from '../storage/record.js'
 import { coalesce } from '../tasks.js'
 import type { Unsubscribe } from '../types.js'
@@ -9,7 +9,7 @@ import { dropDeleted } from './changes.js'
 import type { Copy } from './copy.js'
 import { countUnsent } from './doc-state.js'
 import { Hub } from './hub.js'
-import { WRONG_USER, type LocalData } from './local-data.js'
+import type { LocalData } from './local-data.js'
 import type { Progress, Report } from './messages.js'
 import { encodeTabs, TabPresence } from './presence.js'
 import { Replica } from '../storage/replica.js'
@@ -23,6 +23,7 @@ import {
   lossError,
   NO_SERVER,
   SyncError,
+  WRONG_USER,
   type StatusError,
 } from '../status.js'
 
@@ -37,10 +38,11 @@ export type LateSaver = () => Promise<void> | undefined
 
 /** Why the holder of a token, or of none, may no longer use an account. */
 export function exclusionFrom(data: LocalData, target: Target | undefined): StatusError | undefined {
-  // A user who signs in takes over the guest's data, which a tab without a token must then not write to.
-  const isDisplacedGuest =
-    target?.token.subject === null && data.account.user === undefined && !isGuest(data.account)
-  return data.ended ?? (isDisplacedGuest || target?.token.isGuessWrong ? WRONG_USER : undefined)
+  if (data.ended !== undefined || target === undefined || target.user !== undefined) return data.ended
+  // A user who signs in takes over the guest's data, which a tab that names no user must then neither show nor write to.
+  const { subject } = target.token
+  const isDisplaced = subject === null ? !isGuest(data.account) : subject === '' && isPersonal(data.account)
+  return target.missingUser ?? (isDisplaced ? WRONG_USER : undefined)
 }
 
 /** Ties a document that the app has opened to the local data and to its connection, and works out its status. */
@@ -187,7 +189,7 @@ export class Coordinator {
         if (this.#replica.unsynced > 0) throw error
       } finally {
         this.#detach()
-        if (this.#endedBy === WRONG_USER && this.#scope?.target.token.isGuessWrong) this.#empty()
+        if (this.#endedBy?.code === 'user-required') this.#empty()
         if (scope !== undefined) hub.closeScope(scope, true)
         this.#replica.close()
         // A workspace saves the entries of many documents together.

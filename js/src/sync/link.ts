@@ -4,7 +4,7 @@ import { DiskWatch } from './disk-watch.js'
 import type { LocalData } from './local-data.js'
 import type { Interest } from './messages.js'
 import { platform } from './platform.js'
-import { probe, withToken } from './server.js'
+import { probe, withCredentials, type Credentials, type Verdict } from './server.js'
 import { Session } from './session.js'
 import type { StatusError } from '../status.js'
 
@@ -26,9 +26,8 @@ export interface Member {
   notify(): void
 }
 
-export interface LinkOptions {
+export interface LinkOptions extends Credentials {
   server: URL
-  token: string
   handshakeTimeoutMs: number
   /** How long to wait before connecting again for the sake of refused edits. */
   retryPauseMs: () => number
@@ -57,7 +56,7 @@ export class Link {
   #uploader: Uploader | undefined
   #diskWatch: DiskWatch | undefined
   #resolveEnded: ((ending: Ending) => void) | undefined
-  #diagnosis: Promise<StatusError | undefined> | undefined
+  #diagnosis: Promise<Verdict> | undefined
   #wakeAt = 0
   /** Whether a message has arrived since the last check. */
   #hasHeard = false
@@ -67,7 +66,7 @@ export class Link {
     this.server = options.server
     this.#data = data
     this.#options = options
-    this.#url = withToken(options.server, options.token)
+    this.#url = withCredentials(options.server, options)
     const socket = (this.#socket = platform().createSocket(this.#url.href))
     this.ended = new Promise((resolve) => (this.#resolveEnded = resolve))
     socket.binaryType = 'arraybuffer'
@@ -147,8 +146,8 @@ export class Link {
   }
 
   /** Why the handshake has failed, if it has. */
-  diagnose(): Promise<StatusError | undefined> {
-    return (this.#diagnosis ??= probe(this.#url).then(({ error }) => error))
+  diagnose(): Promise<Verdict> {
+    return (this.#diagnosis ??= probe(this.#url))
   }
 
   close(): void {

@@ -67,7 +67,7 @@ export class Links {
     const handshakeTimeoutMs = this.#handshakeTimeout(server, hasOthers)
     const link = new Link(this.#data, {
       server,
-      token,
+      ...this.#data.credentialsWith(token),
       handshakeTimeoutMs,
       retryPauseMs: this.#retryPause.bind(this),
     })

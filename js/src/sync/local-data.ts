@@ -10,7 +10,6 @@ import { IdFamily, newReplicaId } from '../replica-id.js'
 import {
   admitSubject,
   exclusively,
-  findAccount,
   findHolder,
   listAccounts,
   listEnded,
@@ -26,13 +25,10 @@ import { Copies } from './copies.js'
 import { DocStates } from './doc-states.js'
 import type { AccountTabs } from './messages.js'
 import { Rights } from './rights.js'
+import type { Credentials } from './server.js'
 import type { StatusError } from '../status.js'
 import { Tabs } from './tabs.js'
-
-export const WRONG_USER: StatusError = {
-  code: 'wrong-user',
-  message: 'the local data belongs to another user than the token; open it again',
-}
+import { subjectOf } from './token.js'
 
 /** What a logout needs of a vault that is open in this tab. */
 export interface OpenVault {
@@ -207,15 +203,9 @@ export class LocalData {
     return true
   }
 
-  /** Records that another user has signed in. If the token is slow at the next start, that user is then assumed. */
-  async noteOtherUser(subject: string, isAccepted: boolean): Promise<void> {
-    const { servers, user } = this.#account
-    if (user !== undefined) return
-    const choose = async () => {
-      const { account } = await findAccount(this.store, { servers, previous: [], user, subject })
-      await admitSubject(this.store, account, subject, isAccepted)
-    }
-    await exclusively(choose).catch(() => undefined)
+  /** Only a daemon knows whom a cookie or an opaque token stands for, so it is told whose data this is. */
+  credentialsWith(token: string): Credentials {
+    return { token, subject: subjectOf(token) ? undefined : (this.#account.subject ?? '') }
   }
 
   /** Ends the account in all tabs. */

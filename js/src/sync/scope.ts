@@ -7,28 +7,33 @@ import type { Unsubscribe } from '../types.js'
 import { Backoff } from '../backoff.js'
 import type { Ending, Link, Member } from './link.js'
 import type { Links } from './links.js'
-import { WRONG_USER, type LocalData } from './local-data.js'
+import type { LocalData } from './local-data.js'
 import { Lock } from './lock.js'
 import type { Interest, Report } from './messages.js'
 import { isWithoutNetwork } from './page.js'
-import { isLoopback, isReachable, probe, withToken } from './server.js'
-import { FORBIDDEN, messageOf, OTHER_DELETED, SyncError, type StatusError } from '../status.js'
+import { isLoopback, isReachable, withCredentials, type Verdict } from './server.js'
+import {
+  FORBIDDEN,
+  messageOf,
+  OTHER_DELETED,
+  SyncError,
+  userRequired,
+  WRONG_USER,
+  type StatusError,
+} from '../status.js'
 import { MAX_SILENT_TICKS } from './tabs.js'
 import { subjectOf, TOKEN_PATIENCE_MS, type TokenSource } from './token.js'
 
 /** A daemon on this machine costs nothing to try, and a developer who starts it wants to see the result. */
 const LONGEST_LOOPBACK_PAUSE_MS = 1000
-/** How long a daemon has to say whether it accepts a token. No link forms without that, even on a slow line. */
-const PROOF_TIMEOUT_MS = 45_000
-
-const UNCONFIRMED_TOKEN: StatusError = {
-  code: 'token-failed',
-  message: 'the token names no user, unlike the earlier ones, and no daemon has confirmed that it is valid',
-}
 
 export interface Target {
   readonly servers: readonly URL[]
   readonly token: TokenSource
+  /** The `user` option. */
+  readonly user: string | undefined
+  /** It is set once a daemon has recognized a user of whom the app has said nothing. */
+  missingUser?: StatusError
 }
 
 /**
@@ -170,11 +175,27 @@ export class Scope implements Member {
     if (failure !== undefined) this.#access = undefined
     if (failure !== undefined && this.#link?.server.href !== failure.server.href)
       this.#links.markFailed(failure.server)
-    const token = await (this.#access ??= this.#authorize(signal)).catch((error: unknown) => {
+    const token = await (this.#access ??= this.authorize(signal)).catch((error: unknown) => {
       this.#access = undefined
       throw error
     })
-    return { server: this.#links.choose(this.target.servers), token, idOf: this.#data.idOf.bind(this.#data) }
+    const { subject } = this.#data.credentialsWith(token)
+    // Until the first connection has learnt the user's subject, there is none to expect. Only connections upload.
+    const isUnknown = subject === '' && this.target.user !== undefined
+    return {
+      server: this.#links.choose(this.target.servers),
+      token,
+      subject: isUnknown ? undefined : subject,
+      idOf: this.#data.idOf.bind(this.#data),
+    }
+  }
+
+  /** Gets a token, and makes sure that it is not another user's. */
+  async authorize(signal: AbortSignal): Promise<string> {
+    const token = await this.target.token.get(signal)
+    const subject = subjectOf(token)
+    if (subject !== null && !(await this.#admit(subject))) throw new SyncError(WRONG_USER)
+    return token
   }
 
   notify(): void {
@@ -253,14 +274,36 @@ export class Scope implements Member {
       this.#error = error ?? this.#error
       this.#dropLink()
       const pause = sleep(this.#backoff.next(), signal)
-      if (!hasOpened && !isOnPurpose && this.#interest !== undefined) {
-        const diagnosis = await link.diagnose()
+      // Nobody reads the status of a closed document, but its changes may need the subject.
+      const lacksSubject = this.target.user !== undefined && !this.#data.account.subject
+      if (!hasOpened && !isOnPurpose && (this.#interest !== undefined || lacksSubject)) {
+        const verdict = await link.diagnose()
+        if (isStopped()) return
+        const diagnosis = await this.#judge(verdict)
         if (isStopped()) return
         this.#error = diagnosis
         this.#publish()
       }
       await pause
     }
+  }
+
+  async #admit(subject: string): Promise<boolean> {
+    const { account } = this.#data
+    // Once all is closed, the app no longer says that its user is present, and a cookie or a function may be the next one's.
+    const isVouchedFor = this.#interest !== undefined || typeof this.target.token.subject === 'string'
+    const isKnown = ['', account.user, account.subject].includes(subject)
+    return (isVouchedFor || isKnown) && this.#data.admit(subject, false)
+  }
+
+  /** Why a daemon refuses the connection. If it has only named the user, the next attempt expects that one. */
+  async #judge({ error, subject }: Verdict): Promise<StatusError | undefined> {
+    if (subject === undefined) return error
+    if (this.target.user !== undefined) return (await this.#admit(subject)) ? undefined : WRONG_USER
+    // The next start could not tell this user from the next one.
+    this.target.missingUser = userRequired('only the daemon can tell who is signed in')
+    this.#data.reviewAccess()
+    return this.target.missingUser
   }
 
   async #attempt(signal: AbortSignal): Promise<Ending> {
@@ -273,15 +316,16 @@ export class Scope implements Member {
       this.#lock.release()
       this.#publish()
     }
-    let token: string | undefined
+    let token = ''
     try {
       await this.#data.whenLoaded()
       await acquire()
       const patience = unref(setTimeout(passOn, TOKEN_PATIENCE_MS))
-      token = await this.#authorize(signal).finally(clearTimeout.bind(undefined, patience))
+      token = await this.authorize(signal).finally(clearTimeout.bind(undefined, patience))
       this.#access = Promise.resolve(token)
       await acquire()
-      this.#unconfirmedSubject = subjectOf(token)
+      const { subject } = this.#data.credentialsWith(token)
+      this.#unconfirmedSubject = subject === undefined || subject === '' ? subjectOf(token) : subject
       this.#link = this.#links.join(this, this.target.servers, token)
     } catch (error) {
       if (await this.#isDueToBeingOffline(error)) return { error: undefined, isOnPurpose: false }
@@ -290,10 +334,11 @@ export class Scope implements Member {
       // A page with HTTPS may not use ws://, for example. The message can contain the URL.
       const server = this.#links.choose(this.target.servers)
       if (!signal.aborted) this.#links.markFailed(server)
+      const url = withCredentials(server, this.#data.credentialsWith(token))
       return {
         error: {
           code: 'connection-refused',
-          message: messageOf(error).replaceAll(withToken(server, token).href, server.href),
+          message: messageOf(error).replaceAll(url.href, server.href),
         },
         isOnPurpose: false,
       }
@@ -307,29 +352,6 @@ export class Scope implements Member {
     if (isWithoutNetwork()) return true
     // A browser believes that it is online in any network. `fetch` rejects with a TypeError if it gets no answer.
     return error.cause instanceof TypeError && !(await isReachable(this.#links.choose(this.target.servers)))
-  }
-
-  /** Gets a token, and makes sure that it is not another user's. */
-  async #authorize(signal: AbortSignal): Promise<string> {
-    const token = await this.target.token.get(signal)
-    const subject = subjectOf(token)
-    if (subject === null) return token
-    if (await this.#data.admit(subject, false)) {
-      // A token without a subject may be an error page, which says nothing about whether the right user was assumed.
-      if (subject !== '' || this.#data.account.isAccepted) this.target.token.recordMatch(true)
-      return token
-    }
-    // An error page names no user either, so such a token counts as another user's only if a daemon accepts it.
-    const needsProof = subject === ''
-    if (needsProof) {
-      const url = withToken(this.#links.choose(this.target.servers), token)
-      const { isAccepted, error } = await probe(url, PROOF_TIMEOUT_MS)
-      if (!isAccepted) throw new SyncError(error ?? UNCONFIRMED_TOKEN)
-    }
-    await this.#data.noteOtherUser(subject, needsProof)
-    this.target.token.recordMatch(false)
-    this.#data.reviewAccess()
-    throw new SyncError(WRONG_USER)
   }
 
   #dropLink(): void {

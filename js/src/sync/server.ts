@@ -36,10 +36,25 @@ export function isLoopback(server: URL): boolean {
   return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(server.hostname)
 }
 
-export function withToken(server: URL, token: string | undefined): URL {
+/** What a client presents to a daemon. */
+export interface Credentials {
+  /** It is empty if there is none. */
+  readonly token: string
+  /** If the token names no user, a daemon refuses a client whom it takes for another user than this. It is empty for nobody. */
+  readonly subject: string | undefined
+}
+
+export function withSubject(url: URL, subject: string | undefined): URL {
+  // Setting a parameter would encode the app's own ones anew.
+  if (subject !== undefined)
+    url.search += `${url.search === '' ? '' : '&'}_sync_subject=${encodeURIComponent(subject)}`
+  return url
+}
+
+export function withCredentials(server: URL, { token, subject }: Credentials): URL {
   const url = new URL(server)
   if (token) url.searchParams.set('access_token', token)
-  return url
+  return withSubject(url, subject)
 }
 
 function httpUrlOf(socketUrl: URL): URL {
@@ -74,21 +89,22 @@ export async function hasFullDisk(server: URL): Promise<boolean> {
   }
 }
 
-/** How a daemon answers a handshake. With neither an error nor an acceptance, it is unreachable. */
+/** How a daemon answers a handshake. It has no error if the daemon is unreachable, or would accept it. */
 export interface Verdict {
-  readonly isAccepted?: true
+  /** The user whom the daemon has recognized, if the client has expected another. */
+  readonly subject?: string
   readonly error?: StatusError
 }
 
 /** Makes a handshake's request with `fetch`, because a browser does not tell a script why that of a WebSocket has failed. */
-export async function probe(socketUrl: URL, timeoutMs = PROBE_TIMEOUT_MS): Promise<Verdict> {
+export async function probe(socketUrl: URL): Promise<Verdict> {
   const url = httpUrlOf(socketUrl)
-  if (!(await isReachable(socketUrl, AbortSignal.timeout(timeoutMs)))) {
+  if (!(await isReachable(socketUrl))) {
     const withoutTls = new URL(socketUrl.href.replace('wss:', 'ws:'))
     const lacksTls = url.protocol === 'https:' && isLoopback(url) && (await isReachable(withoutTls))
     return lacksTls ? refused(`${url.host} does not use TLS; write ws:// instead of wss://`) : {}
   }
-  const signal = AbortSignal.timeout(timeoutMs)
+  const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS)
   const request = (credentials: RequestCredentials) =>
     fetch(url, { credentials, signal, cache: 'no-store' }).catch(() => undefined)
   // A socket sends cookies, but a page that only `--origin *` allows cannot read the answer to a request with them.
@@ -100,11 +116,12 @@ export async function probe(socketUrl: URL, timeoutMs = PROBE_TIMEOUT_MS): Promi
     )
   }
   const reason = (await response.text().catch(() => '')).trim().slice(0, MAX_REASON_LENGTH)
+  const subject = response.headers.get('sync-subject')
+  if (subject !== null) return { subject: decodeURIComponent(subject) }
   if (response.status === 401)
     return { error: { code: 'unauthorized', message: `the daemon has refused the connection: ${reason}` } }
   // The daemon checks the token before it notices that this request is no upgrade.
-  if (response.status === 426) return { isAccepted: true }
-  if (response.status >= 500) return {}
+  if (response.status === 426 || response.status >= 500) return {}
   return refused(`${url.host}${url.pathname} answers with status ${String(response.status)}: ${reason}`)
 }
 

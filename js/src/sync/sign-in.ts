@@ -4,6 +4,7 @@ import { checkArray, checkString, wrongType } from '../check.js'
 import { MemoryStore } from '../memory-store.js'
 import {
   accountsAt,
+  belongsTo,
   exclusively,
   findAccount,
   findHolder,
@@ -14,6 +15,7 @@ import {
   type Account,
   type Owner,
 } from '../storage/accounts.js'
+import { SyncError, userRequired } from '../status.js'
 import { explain, isTolerable } from '../storage/partition.js'
 import type { Store } from '../storage/store.js'
 import { forEach } from '../tasks.js'
@@ -25,7 +27,7 @@ import { adoptLocal, mergeAccount, moveOldCopy } from './moves.js'
 import { platform } from './platform.js'
 import type { Target } from './scope.js'
 import { addressOf, parseServer } from './server.js'
-import { TokenSource, type Token } from './token.js'
+import { isOpaque, subjectOf, TokenSource, type Token } from './token.js'
 
 export interface SyncOptions {
   /** The address of a daemon, such as `wss://sync.example`, or several to fail over between. Without one, the data stays on this device. */
@@ -34,7 +36,7 @@ export interface SyncOptions {
   previousServer?: string | readonly string[] | undefined
   /** An access token, or a function that is asked for one before each attempt to connect. */
   token?: Token | null | undefined
-  /** Whose local data this is. By default, it is the `sub` claim of the token. */
+  /** Whose local data this is. By default, it is the `sub` claim of the token. It is required with cookies, opaque tokens and token functions. */
   user?: string | undefined
   /** Where Node stores documents. The default is `crdt-data` in the working directory. A browser ignores it. */
   directory?: string | undefined
@@ -74,15 +76,27 @@ export function checkSettings(options: SyncOptions, source?: TokenSource): Setti
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
     throw wrongType('token', 'a string or a function', token)
   if (user !== undefined && checkString(user, 'user') === '') throw new TypeError('user must not be empty')
+  // Waiting for a function's token would work in development, and fail at the first start without a network.
+  if (user === undefined && typeof token === 'function')
+    throw new SyncError(userRequired('a token function cannot name one offline'))
+  if (user === undefined && typeof token === 'string' && isOpaque(token))
+    throw new SyncError(userRequired('the token is not a JSON Web Token'))
   const [servers, previous] = [
     parseServers(options.server, 'server'),
     parseServers(options.previousServer, 'previousServer'),
   ]
   if (servers.length === 0 && previous.length > 0)
     throw new TypeError('previousServer needs a server to move to')
+  const store = storeOf(options)
+  if (servers.length === 0) {
+    // Without a server, the token only says who the user is.
+    const subject = typeof token === 'string' ? subjectOf(token) : null
+    const owner = { servers: [], previous: [], user: user ?? (subject === '' ? null : subject) ?? undefined }
+    return { store, target: undefined, owner }
+  }
   return {
-    store: storeOf(options),
-    target: servers.length === 0 ? undefined : { servers, token: source ?? new TokenSource(token) },
+    store,
+    target: { servers, token: source ?? new TokenSource(token), user },
     owner: { servers: servers.map(addressOf), previous: previous.map(addressOf), user },
   }
 }
@@ -92,16 +106,17 @@ async function chooseAccount(
   all: readonly Account[],
   interest: Interest,
 ): ReturnType<typeof findAccount> {
-  // Without a server, the app gets the copy that this device has, even if that was opened with one.
+  // Without a server, the app gets the user's copy on this device, even if that was opened with one.
   const holder =
     target === undefined
       ? await findHolder(store, all, owner.user, interest.name, interest.isPrefix)
       : undefined
   if (holder !== undefined) return { account: holder, others: [] }
-  // The token function is waited for only if the choice depends on it.
-  const dependsOnToken = (account: Account) =>
-    owner.user === undefined || (account.user === undefined && !isGuest(account))
-  const isAmbiguous = accountsAt(all, [...owner.servers, ...owner.previous]).some(dependsOnToken)
+  // The token function is waited for only if data that was stored without `user` may be this user's.
+  const candidates = accountsAt(all, [...owner.servers, ...owner.previous])
+  const isAmbiguous =
+    candidates.some((account) => account.user === undefined && !isGuest(account)) &&
+    !candidates.some(({ user, subject }) => subject && [user, subject].includes(owner.user))
   const subject = isAmbiguous ? await target?.token.peekSubject() : target?.token.subject
   return exclusively(() => findAccount(store, { ...owner, subject }))
 }
@@ -143,8 +158,9 @@ export async function signIn(settings: Settings, interest: Interest): Promise<Hu
     if (JSON.stringify(account) !== JSON.stringify(all.find(({ id }) => id === account.id)))
       data.update(account)
     for (const other of others) await mergeAccount(data, other)
-    const isOwnLocal = ({ user }: Account) => user === undefined || user === (account.user ?? account.subject)
-    for (const local of target ? accountsAt(all, []).filter(isOwnLocal) : [])
+    const isOwnLocal = ({ id, user }: Account) =>
+      id !== account.id && (user === undefined || belongsTo(account, user))
+    for (const local of target || owner.user !== undefined ? accountsAt(all, []).filter(isOwnLocal) : [])
       await adoptLocal(data, local, interest)
     return hub
   } catch (cause) {

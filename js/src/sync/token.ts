@@ -32,6 +32,11 @@ export function subjectOf(token: string | null | undefined): string | null {
   return typeof subject === 'string' || typeof subject === 'number' ? String(subject) : ''
 }
 
+/** Whether a token hides whose it is. A JSON Web Token without a subject says that it is nobody's. */
+export function isOpaque(token: string): boolean {
+  return token.trim() !== '' && claimsOf(token.trim()) === undefined
+}
+
 /** A text that is equal for tokens that allow the same. */
 export function grantOf(token: string): string {
   const claims = claimsOf(token)
@@ -47,7 +52,6 @@ export class TokenSource {
   readonly #token: Token | undefined
   /** The call that `peekSubject` has made. The first connection uses its result. */
   #early: Promise<string> | undefined
-  #guess: 'none' | 'open' | 'wrong' = 'none'
 
   /** `subject` is the user of a function's tokens, if that is known. */
   constructor(token: Token | undefined, subject?: string | null) {
@@ -55,7 +59,7 @@ export class TokenSource {
     this.subject = typeof token === 'function' ? subject : subjectOf(token)
   }
 
-  /** The user, unless the token function is slow, fails, or returns something that names none, such as an error page. */
+  /** The subject, unless the token function is slow, fails, or has no token. */
   async peekSubject(): Promise<string | null | undefined> {
     if (this.subject !== undefined) return this.subject
     this.#early = this.#call()
@@ -63,20 +67,7 @@ export class TokenSource {
     const patience = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, TOKEN_PATIENCE_MS)))
     const token = await Promise.race([this.#early.catch(() => undefined), patience])
     clearTimeout(timer)
-    const subject = subjectOf(token)
-    if (subject !== null && subject !== '') return subject
-    this.#guess = 'open'
-    return undefined
-  }
-
-  /** Whether local data was opened without a token, and the first one has been another user's. */
-  get isGuessWrong(): boolean {
-    return this.#guess === 'wrong'
-  }
-
-  /** Records whether a token has named the user of the local data. */
-  recordMatch(isMatch: boolean): void {
-    if (this.#guess === 'open') this.#guess = isMatch ? 'none' : 'wrong'
+    return subjectOf(token) ?? undefined
   }
 
   /** Rejects with `token-failed`. */

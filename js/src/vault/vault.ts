@@ -454,7 +454,7 @@ export class Vault<Row = unknown> extends Workspace<Row> {
     const ended = this.#parts.sealed.data.ended ?? this.#parts.plain.data.ended
     if (
       this.#closing === undefined &&
-      (error?.code === 'logged-out' || error?.code === 'wrong-user' || ended !== undefined)
+      (['logged-out', 'wrong-user', 'user-required'].includes(error?.code ?? '') || ended !== undefined)
     ) {
       this.#endedBy = ended ?? error
       if (this.#endedBy?.code === 'logged-out') this.#parts.plain.data.end(this.#endedBy)

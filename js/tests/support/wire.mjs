@@ -8,6 +8,8 @@ export class Wire {
   passed = { up: 0, down: 0 }
   /** How many WebSocket connections were made, and how many of them are open. */
   sockets = { made: 0, open: 0 }
+  /** It is added to each request, as a browser would do. */
+  cookie
   #limits = { up: Infinity, down: Infinity }
   #isConnected = true
   #ends = new Set()
@@ -62,6 +64,7 @@ export class Wire {
   #forward(from, to, direction) {
     this.#ends.add(from)
     from.on('data', chunk => {
+      if (this.cookie) chunk = Buffer.from(chunk.toString('latin1').replace(/^[A-Z]+ \S+ HTTP\/1\.1\r\n/, `$&cookie: ${this.cookie}\r\n`), 'latin1')
       const part = chunk.subarray(0, Math.min(chunk.length, this.#limits[direction] - this.passed[direction]))
       this.passed[direction] += part.length
       if (!to.write(part) || part.length < chunk.length) from.pause()

@@ -7,6 +7,8 @@ use percent_encoding::percent_decode_str;
 
 use super::problem::Problem;
 
+/// The parameter in which a client says whom it expects to be taken for. It is empty for nobody.
+pub(super) const SUBJECT: &str = "_sync_subject";
 /// The parameters in which `+` is not a space. Tokens contain none, and the API documents this for `within`.
 const KEEP_PLUS: [&str; 3] = ["access_token", "covers", "within"];
 
@@ -43,7 +45,7 @@ pub(super) fn check_names(query: &str, known: &[&str], advice: Option<&str>) -> 
 pub(super) fn for_backend(query: &str, known: &[&str]) -> String {
     let is_foreign = |pair: &&str| {
         let name = pair.split_once('=').map_or(*pair, |(name, _)| name);
-        !pair.is_empty() && name != "access_token" && !known.contains(&name)
+        !pair.is_empty() && name != "access_token" && name != SUBJECT && !known.contains(&name)
     };
     Vec::from_iter(query.split('&').filter(is_foreign)).join("&")
 }

@@ -12,7 +12,7 @@ use hyper::StatusCode;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
-use percent_encoding::percent_decode;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use sync_daemon_engine::access::Granted;
 use sync_daemon_services::http_client::daemon::INTENDED_PATH;
 use sync_daemon_store::platform::wall_clock_ms;
@@ -23,8 +23,8 @@ use super::policy::{self, Page};
 use super::problem::into_details;
 use super::response::{self, LimitHit, Response, text};
 use super::{
-    Api, Auth, Method, Path, Request, Route, docs, dropped, gateways, health, no_route, question, routes,
-    sync, write,
+    Api, Auth, Method, Path, Request, Route, docs, dropped, gateways, health, no_route, query, question,
+    routes, sync, write,
 };
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;
@@ -33,8 +33,10 @@ use crate::upgrade;
 
 /// How long a browser may cache the answer to a preflight request.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_mins(10);
+/// The header that names the user of a client who has expected to be taken for another.
+const SUBJECT_HEADER: &str = "sync-subject";
 /// The response headers that the scripts of allowed origins may read, besides those that CORS always exposes.
-const EXPOSED_HEADERS: [&str; 9] = [
+const EXPOSED_HEADERS: [&str; 10] = [
     "retry-after",
     "www-authenticate",
     "etag",
@@ -44,6 +46,7 @@ const EXPOSED_HEADERS: [&str; 9] = [
     "idempotent-replayed",
     "content-range",
     "accept-ranges",
+    SUBJECT_HEADER,
 ];
 /// The paths that a daemon serves even when it has no room for more clients.
 const MONITORING: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
@@ -260,6 +263,9 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         let reason = "unknown host name: run the daemon with --host NAME, or use its IP address\n";
         return response::problem(StatusCode::FORBIDDEN, "host_not_allowed", reason);
     }
+    if let Some(refusal) = refuse_other_user(&request) {
+        return refusal;
+    }
     let is_refused_by_standby =
         serves_clients(auth, is_socket) && request.store().is_confirmed_standby().await;
     match matched {
@@ -298,6 +304,21 @@ impl Route {
         let (Path::Exact(path) | Path::Endpoint(path) | Path::Prefix(path)) = self.path;
         self.method != Method::Get && self.auth == Auth::Token && path.starts_with("/v1/")
     }
+}
+
+/// Refuses a client whose cookie or token is that of another user than it expects. It cannot read either, and would
+/// otherwise send one user's local edits under the name of the next.
+fn refuse_other_user(request: &Request) -> Option<Response> {
+    let subject = request.granted().ok()?.subject()?;
+    if request.query(query::SUBJECT)? == **subject {
+        return None;
+    }
+    let mut response = text(StatusCode::UNAUTHORIZED, "another user is signed in than the client expects\n");
+    let headers = response.headers_mut();
+    headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    let encoded = HeaderValue::try_from(utf8_percent_encode(subject, NON_ALPHANUMERIC).to_string());
+    headers.extend(encoded.ok().map(|value| (HeaderName::from_static(SUBJECT_HEADER), value)));
+    Some(response)
 }
 
 /// Whether a request is for documents, and not about the daemon itself.
