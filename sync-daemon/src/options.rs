@@ -73,7 +73,8 @@ pub struct PeerOptions {
     /// Makes a daemon learn the addresses of other daemons from its [`peers`](crate::PeerConfig::peers), keep a few links
     /// among them, and replace those that fail. The peers need this option too. It excludes [`failover`](Self::failover).
     pub mesh: bool,
-    /// The name of the cluster. Peers with different names refuse each other; one without a name links to any.
+    /// The name of the cluster. Peers with different names refuse each other. Without one, a daemon keeps its stored name,
+    /// or adopts that of the first peer that has one.
     pub cluster: Option<String>,
     /// The most bytes per second that each link to a daemon carries in each direction, at least 1,000. Small edits go before
     /// large ones. `?bandwidth_limit=RATE` in the address of a peer overrides it for that link.

@@ -145,7 +145,8 @@ pub(super) struct Settings {
     /// The peers need this flag too
     #[arg(long, help_heading = REPLICATION)]
     pub(super) mesh: bool,
-    /// Name of the cluster. Daemons with different names refuse each other [default: none, which links to any]
+    /// Name of the cluster. Daemons with different names refuse each other [default: the stored name, or else that of
+    /// the first peer that has one]
     #[arg(long, value_name = "NAME", env = "SYNC_CLUSTER", help_heading = REPLICATION)]
     #[arg(value_parser = sync_daemon::internal::cluster_name)]
     pub(super) cluster: Option<String>,
