@@ -147,6 +147,7 @@ test('a new member gets neither deleted text nor overwritten values', async t =>
   const ada = await world.create()
   const doc = await ada.open('house')
   doc.text('body').insert(0, 'PIN-48151623 Feed the cat')
+  doc.text('body').mark(0, 3, 'link', 'https://a.example/PIN-48151623', 'none')
   doc.put('title', 'PIN-48151623')
   await doc.whenSynced()
   doc.text('body').delete(0, 13)

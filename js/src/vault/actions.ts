@@ -1,7 +1,7 @@
 // Carries out the steps of a pair that change a store.
 
 import { toBase64 } from '../base64.js'
-import { covers, eraseDeleted, spansOf, withEvent } from '../generated/bindings.js'
+import { covers, eraseDeleted, removeDeadMarks, spansOf, withEvent } from '../generated/bindings.js'
 import type { RawPair } from '../generated/vault-bindings.js'
 import type { SyncedDoc } from '../open.js'
 import { newReplicaId } from '../replica-id.js'
@@ -44,6 +44,9 @@ export function perform(action: Action, loaded: Loaded): Promise<unknown> | unde
       return undefined
     case 'seal-edits':
       seal(loaded, action[1], replica.deltaAfter(action[1]))
+      return undefined
+    case 'remove-dead-marks':
+      if (removeDeadMarks(replica.engine.raw) > 0) replica.engine.updated('local')
       return undefined
     case 'seal-snapshot':
       seal(loaded, noSpans(), scrubbedSnapshotOf(replica))

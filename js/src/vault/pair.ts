@@ -130,7 +130,7 @@ export class Pair {
     await this.#finishWork()
   }
 
-  /** Removes deleted text and overwritten values from the carrier. */
+  /** Removes deleted text, its marks and overwritten values from the carrier. */
   scrub(): Promise<void> {
     this.machine.scrub()
     return this.flush()

@@ -26,6 +26,7 @@ export interface Facts extends DocumentFacts {
 export type Action =
   | ['apply', deltas: [key: string, delta: Uint8Array][]]
   | ['seal-edits', since: Spans]
+  | ['remove-dead-marks']
   | ['seal-snapshot']
   | ['publish-deletion', key: string, bytes: Uint8Array]
   | ['delete-document']

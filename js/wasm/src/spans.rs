@@ -105,6 +105,12 @@ pub fn erase_deleted(doc: &RawDoc, before: &[u8]) -> Result<()> {
     Ok(())
 }
 
+/// Removes the links, images and comments that format no visible text, and returns how many there were.
+#[wasm_bindgen(js_name = removeDeadMarks)]
+pub fn remove_dead_marks(doc: &RawDoc) -> Result<usize> {
+    Ok(doc.settled()?.remove_dead_marks())
+}
+
 /// The whole document as a compact delta, if it is large and all new to a replica at `since`. Only
 /// `applyBlocks` accepts the result.
 #[wasm_bindgen(js_name = inBlocks)]

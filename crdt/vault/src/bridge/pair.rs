@@ -53,8 +53,10 @@ impl Pair {
         self.sealing.note_edit();
     }
 
-    /// Makes the next steps remove deleted text and overwritten values from the carrier, before a new member can read it.
+    /// Makes the next steps remove deleted text, its marks and overwritten values from the carrier, before a new member can
+    /// read it.
     pub fn scrub(&mut self) {
+        self.sealing.remove_dead_marks();
         self.sealing.scrub();
     }
 

@@ -24,6 +24,7 @@ pub(super) struct Sealing {
     /// How many snapshots the log had at the last look.
     snapshots: usize,
     must_scrub: bool,
+    must_remove_dead_marks: bool,
     /// The snapshot that has been asked for is of use only with fewer bytes than this.
     limit: Option<usize>,
 }
@@ -41,6 +42,10 @@ impl Sealing {
         self.must_scrub = true;
     }
 
+    pub(super) fn remove_dead_marks(&mut self) {
+        self.must_remove_dead_marks = true;
+    }
+
     pub(super) fn accepts(&self, bytes: usize) -> bool {
         self.limit.is_none_or(|limit| bytes < limit)
     }
@@ -55,6 +60,10 @@ impl Sealing {
         }
         if facts.is_keyring_unsaved {
             return Step::wait(None);
+        }
+        // A snapshot has all marks, also those of erased text. Only an edit removes them, so that comes first.
+        if std::mem::take(&mut self.must_remove_dead_marks) && !facts.version.is_empty() {
+            return Step::RemoveDeadMarks;
         }
         if self.must_scrub && (since.is_some() || !log.is_scrubbed(&facts.version)) {
             return Step::SealSnapshot;

@@ -12,6 +12,8 @@ pub enum Step {
     Apply(Vec<(String, Delta)>),
     /// [Seal](super::Pair::seal) the delta of the document since this version.
     SealEdits(VersionVector),
+    /// Remove the links, images and comments that format no visible text from the document. That is an edit.
+    RemoveDeadMarks,
     /// [Seal](super::Pair::seal) a copy of the whole document in which the deleted text has been erased.
     SealSnapshot,
     /// Add a deletion with this key to the keyring, and to the map [`DELETIONS`](crate::DELETIONS) of the members' carrier.

@@ -164,6 +164,9 @@ impl Device {
                     }
                 }
                 Step::SealEdits(since) => self.seal(&mut pair, &since),
+                Step::RemoveDeadMarks => {
+                    self.doc.remove_dead_marks();
+                }
                 Step::SealSnapshot => self.seal(&mut pair, &VersionVector::new()),
                 Step::PublishDeletion(key, bytes) => self.add_deletion(key, bytes),
                 Step::DeleteDocument => self.is_deleted = true,

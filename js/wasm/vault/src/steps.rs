@@ -88,6 +88,7 @@ pub(crate) fn describe(step: Step) -> JsValue {
             vec![text("apply"), list(deltas)]
         }
         Step::SealEdits(since) => vec![text("seal-edits"), bytes(&encode(&since))],
+        Step::RemoveDeadMarks => vec![text("remove-dead-marks")],
         Step::SealSnapshot => vec![text("seal-snapshot")],
         Step::PublishDeletion(key, deletion) => vec![text("publish-deletion"), text(key), bytes(&deletion)],
         Step::DeleteDocument => vec![text("delete-document")],

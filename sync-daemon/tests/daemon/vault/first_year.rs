@@ -146,6 +146,13 @@ async fn a_new_member_does_not_get_deleted_text() {
     let ada = world.create().await;
     write(&ada, "cat").await;
     write(&ada, SECRET).await;
+    let add_link_and_trash = |tx: &mut crdt::doc::Tx<'_>| {
+        tx.text("body").mark(0..3, "link", SECRET, crdt::doc::Expand::None);
+        tx.map("card").put("id", 1);
+        let card = tx.doc().container_id("card").unwrap();
+        tx.move_to_trash(&card).unwrap();
+    };
+    ada.transact(&note(), add_link_and_trash).await.unwrap().into_value();
     sync(&ada).await.unwrap();
     ada.transact(&note(), |tx| tx.text("body").delete(0..SECRET.len())).await.unwrap().into_value();
 
@@ -154,6 +161,7 @@ async fn a_new_member_does_not_get_deleted_text() {
     let has_secret = |doc: &crdt::Doc| String::from_utf8_lossy(&doc.save()).contains(SECRET);
     assert_eq!(ada.read(&note(), has_secret).await.unwrap(), Some(true));
     assert_eq!(sitter.read(&note(), has_secret).await.unwrap(), Some(false));
+    assert_eq!(sitter.read(&note(), |doc| doc.trash().len()).await.unwrap(), Some(1));
 }
 
 #[tokio::test]

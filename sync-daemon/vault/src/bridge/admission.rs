@@ -18,7 +18,7 @@ impl Bridge {
         self.membership.keyring().has_applicant(wall_clock_ms())
     }
 
-    /// Removes deleted text and overwritten values from all carriers, with the next step.
+    /// Removes deleted text, its marks and overwritten values from all carriers, with the next step.
     pub(crate) async fn scrub(&mut self) -> Result<(), Error> {
         for id in self.carried_ids().await? {
             self.unscrubbed.insert(id);
