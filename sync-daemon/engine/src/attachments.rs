@@ -117,11 +117,25 @@ impl Attachments {
 
     /// Asks an app's daemons which attachments there are, without downloading them. It waits for a connection.
     ///
+    /// An app that may only read the document finds the hashes in there, and hears only about the files that it knows.
+    ///
     /// # Errors
     /// [`PeerError::NotCarried`] if the app may not read the document.
     pub async fn refresh(&self) -> Result<(), AttachmentError> {
         let files = self.of_current_document().await?;
-        let mut heads = files.watch(layout::heads(&files.prefix()?, None)).await?;
+        files.refresh_heads(None).await?;
+        if files.check_writable().await.is_err() {
+            for copy in files.copies(None).await? {
+                if copy.is_live() {
+                    files.refresh_heads(Some(&copy.hash())).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn refresh_heads(&self, hash: Option<&FileHash>) -> Result<(), AttachmentError> {
+        let mut heads = self.watch(layout::heads(&self.prefix()?, hash)).await?;
         while !heads.is_current().await? {
             heads.pause().await;
         }

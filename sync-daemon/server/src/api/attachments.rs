@@ -4,11 +4,13 @@ mod download;
 mod range;
 mod upload;
 
+use crdt::Doc;
+use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Role};
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde_json::json;
-use sync_daemon_engine::attachments::{AttachmentError, Attachments, FileHash};
+use sync_daemon_engine::attachments::{Attachment, AttachmentError, Attachments, FileHash};
 use sync_daemon_engine::net::budget::Budget;
 
 use super::Auth::Token;
@@ -36,8 +38,20 @@ static BUDGET: Budget = response::json_budget();
 
 async fn list(request: Request) -> Handled {
     let doc = permitted_doc(&request, request.tail())?;
-    let attachments = request.documents().attachments(&doc).list().await.map_err(Problem::from)?;
+    let mut attachments = request.documents().attachments(&doc).list().await.map_err(Problem::from)?;
+    if !request.access().writes(&doc) && !attachments.is_empty() {
+        let shown = request.documents().read_any(&doc, move |doc| mentioned_in(doc, attachments));
+        attachments = shown.await.map_err(Problem::from)?.unwrap_or_default();
+    }
     Ok(response::json(json!({ "attachments": attachments }).to_string(), &BUDGET))
+}
+
+/// The files whose hashes a document or its trash shows. An app may keep a hash in any value, such as the URL of an image.
+fn mentioned_in(doc: &AnyDoc, mut files: Vec<Attachment>) -> Vec<Attachment> {
+    let mut shown = doc.rich_value().to_string();
+    shown.extend(doc.as_doc().into_iter().flat_map(Doc::trash).map(|record| record.value.to_string()));
+    files.retain(|file| shown.contains(&file.hash.to_string()));
+    files
 }
 
 async fn delete(request: Request) -> Handled {

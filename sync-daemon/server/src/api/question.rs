@@ -19,6 +19,7 @@ pub(super) fn of(route: &Route, tail: &str) -> Question {
     };
     let action = match (route.method, prefix) {
         (_, MESSAGES) => Action::Write,
+        (Method::Get, versions::ALL | versions::ONE | versions::DIFF) => Action::Write,
         (Method::Get, _) => Action::Read,
         (Method::Delete, docs::ROUTE | versions::ONE) => Action::Delete,
         _ => Action::Write,

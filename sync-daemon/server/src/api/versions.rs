@@ -2,6 +2,7 @@
 
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
+use crdt::sync::DocId;
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -26,14 +27,16 @@ use super::write::{Handled, Write, either, over_quota, refused, writable_doc};
 use super::{Request, Route, body, etag, route};
 use crate::services::Services;
 
+pub(super) const ALL: &str = "/v1/versions/";
 pub(super) const ONE: &str = "/v1/version/";
+pub(super) const DIFF: &str = "/v1/diff/";
 
 pub(super) const ROUTES: &[Route] = &[
-    route(Get, Prefix("/v1/versions/"), Token, |r| list(r).map(either).boxed()).taking(&["after", "limit"]),
-    route(Post, Prefix("/v1/versions/"), Token, |r| create(r).map(either).boxed()),
+    route(Get, Prefix(ALL), Token, |r| list(r).map(either).boxed()).taking(&["after", "limit"]),
+    route(Post, Prefix(ALL), Token, |r| create(r).map(either).boxed()),
     route(Get, Prefix(ONE), Token, |r| read(r).map(either).boxed()).taking(&["id", "format", "view"]),
     route(Delete, Prefix(ONE), Token, |r| delete(r).map(either).boxed()).taking(&["id"]),
-    route(Get, Prefix("/v1/diff/"), Token, |r| diff(r).map(either).boxed()).taking(&["from", "to", "view"]),
+    route(Get, Prefix(DIFF), Token, |r| diff(r).map(either).boxed()).taking(&["from", "to", "view"]),
     route(Post, Prefix("/v1/restore/"), Token, |r| restore(r).map(either).boxed())
         .taking(&["id", "disks", "wait", "lease", "fence"]),
 ];
@@ -45,7 +48,7 @@ const MAX_BODY_BYTES: usize = 16 << 10;
 static BUDGET: Budget = response::json_budget();
 
 async fn list(request: Request) -> Handled {
-    let doc = readable_doc(&request, request.tail())?;
+    let doc = permitted_doc(&request)?;
     let mut query = VersionQuery::default();
     query.after = parameter(&request, "after");
     if let Some(limit) = parameter(&request, "limit") {
@@ -94,7 +97,7 @@ async fn create(mut request: Request) -> Handled {
 }
 
 async fn read(request: Request) -> Handled {
-    let (doc, id) = (readable_doc(&request, request.tail())?, required(&request, "id")?);
+    let (doc, id) = (permitted_doc(&request)?, required(&request, "id")?);
     let (is_native, view) = (wants_native(&request)?, view(&request)?);
     let encode = move |mut old: AnyDoc, _| {
         if !is_native {
@@ -115,7 +118,7 @@ async fn delete(request: Request) -> Handled {
 }
 
 async fn diff(request: Request) -> Handled {
-    let (doc, from) = (readable_doc(&request, request.tail())?, required(&request, "from")?);
+    let (doc, from) = (permitted_doc(&request)?, required(&request, "from")?);
     let (to, view) = (parameter(&request, "to"), view(&request)?);
     let patch =
         request.services().versions.compare(&doc, &from, to.as_deref(), view).await.map_err(Problem::from)?;
@@ -163,6 +166,16 @@ async fn begin_restore(
         .await
         .map_err(Problem::from)?;
     Ok((Edit::restore(pending), undo))
+}
+
+/// The document in the path of a request, if the client may see its versions. This also works where nothing can be written.
+fn permitted_doc(request: &Request) -> Result<DocId, Box<Response>> {
+    let doc = readable_doc(request, request.tail())?;
+    if !request.access().writes(&doc) {
+        let reason = "you may read it but not its saved versions, which have deleted content; that takes the right to write";
+        return Err(Box::new(request.forbid(StatusCode::FORBIDDEN, reason)));
+    }
+    Ok(doc)
 }
 
 /// The value of a parameter, unless it is missing or blank.

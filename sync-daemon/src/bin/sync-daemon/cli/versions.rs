@@ -35,7 +35,8 @@ Examples:
   sync-daemon versions diff notes/a draft        Show what has changed since
   sync-daemon versions restore notes/a draft     Return to its content, as a new edit
 
-A VERSION is an id or a name. Versions stay on the daemon that saved them, and do not replicate.")]
+A VERSION is an id or a name. Versions stay on the daemon that saved them, and do not replicate.
+They have deleted content, so even reading them takes the right to write the document.")]
 pub(super) struct VersionsArgs {
     #[command(subcommand)]
     action: Option<Action>,
