@@ -4,3 +4,6 @@
 
 # "Issue the token of a backend that uses `/v1/messages` again"
 s/^const BACKEND = editor\('backend'\)$/const BACKEND = sign({ sub: 'backend', write: ['yjs\/*'], sync_messages: true })/
+
+# "Take a backup where you relied on the deleted text in an export or a download"
+/^has_secret\(\) \{ sync-daemon export /,/^#> 0$/{/^#> 1$/d}

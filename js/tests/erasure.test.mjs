@@ -1,4 +1,4 @@
-// A daemon with a retention period drops the data of deleted links, images and other nodes.
+// A daemon's download lacks the data of deleted links, images and other nodes.
 import './editors/environment.mjs'
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -15,7 +15,7 @@ const SECRET_BYTES = 20_000
 const secret = () => randomBytes(SECRET_BYTES).toString('base64url')
 
 async function trim(t, user, maxBytes) {
-  const remote = new Remote(await Daemon.start(t, '--retention', 'page=0s'), 'page')
+  const remote = new Remote(await Daemon.start(t), 'page')
   assert.ok(user.doc.save().length > maxBytes)
   await remote.upload(user.doc.save())
   await until('the download is small', async () => (await remote.download()).length < maxBytes)

@@ -73,14 +73,15 @@ async fn text(peer: &Peer) -> String {
 }
 
 #[tokio::test]
-async fn a_deleted_secret_leaves_new_clients_and_the_files() {
+async fn a_deleted_secret_leaves_new_daemons_and_the_files() {
     let dir = tempfile::tempdir().unwrap();
     let hub = start(dir.path(), &[], &[("notes/", SHORT)]).await;
     let mut events = hub.events();
     type_secret(&hub, &note()).await;
     let version = delete_secret(&hub, &note()).await;
     assert_eq!(erased(&mut events).await, (note(), SECRET.len() as u64));
-    let newcomer = Peer::start(client(&[url(&hub)])).await.unwrap();
+    // An app is never sent deleted text, so only another daemon shows that it is gone.
+    let newcomer = Peer::start(daemon("newcomer", &[url(&hub)])).await.unwrap();
     has(&newcomer, &version).await;
     assert_eq!((text(&newcomer).await.as_str(), has_secret(&newcomer, &note()).await), ("<>", false));
     let address = hub.local_addr().unwrap().to_string();
@@ -373,7 +374,13 @@ async fn a_secret_in_each_kind_of_value_leaves_downloads_and_backups() {
     for (name, ..) in HIDINGS {
         until(name, async || download(name).await < 500).await;
     }
-    program(&["backup", "backup"]).to(address(&hub)).in_dir(&dir).run().await.success();
-    let backup = std::fs::read(dir.path().join("backup")).unwrap();
-    assert!(backup.len() < SECRET_BYTES / 4, "{} bytes", backup.len());
+    // A download loses the secret at once, and a backup when the store has been trimmed.
+    let is_small = async || {
+        program(&["backup", "backup"]).to(address(&hub)).in_dir(&dir).run().await.success();
+        let path = dir.path().join("backup");
+        let bytes = std::fs::read(&path).unwrap().len();
+        std::fs::remove_file(path).unwrap();
+        bytes < SECRET_BYTES / 4
+    };
+    until("a small backup", is_small).await;
 }

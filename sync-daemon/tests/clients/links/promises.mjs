@@ -4,15 +4,18 @@
 // `except` has the page of the manual and the sentence that say so.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import jwt from 'jsonwebtoken'
 import { Backend } from '../support/backend.mjs'
-import { NEW_KEY, OLD_KEY } from '../support/mesh.mjs'
+import { NEW_KEY, OLD_KEY, signToken } from '../support/mesh.mjs'
 import { until } from '../support/wait.mjs'
 import { hocuspocus, synced } from '../support/yjs.mjs'
 
 /** In this time, a daemon that has lost a link dials again at least twice. */
 const REDIALS_MS = 4000
+const [KEPT, SECRET] = ['Agenda for Monday', 'correct horse battery staple']
 const EVERYTHING = { write: ['*'] }
 
 const IS_CONFIGURED = ['daemons/peers', 'A daemon trusts a peer that it is configured to dial with all documents, and asks it for no token.']
@@ -63,6 +66,15 @@ async function attach(from, to, name, bytes) {
   await to.until('has the attachment', async () => (await download()).status === 200)
   assert.ok((await download()).body.equals(bytes))
 }
+
+/** Leaves a note that shows `KEPT`, and has had `SECRET` before it. */
+async function typeAndDelete(end, name) {
+  await end.succeed('edit', name, 'body', '--append', SECRET + KEPT)
+  await end.succeed('edit', name, 'body', '--delete', '0', String(SECRET.length))
+}
+
+/** A short note is not compressed, so the bytes show its text. */
+const textsIn = bytes => [KEPT, SECRET].filter(text => bytes.includes(text))
 
 const enterRoom = (t, end, options) => synced(hocuspocus(t, end.daemon, 'room', { token: end.admin, ...options }))
 
@@ -181,6 +193,30 @@ export const PROMISES = {
       await assertSyncs(link)
       await assertStaysAway(hub, 'prices/rum')
       assert.deepEqual(await hub.backend.json('doc/prices/tea'), { price: 2 })
+    },
+  },
+
+  'a reader behind it gets no deleted text': {
+    async check({ hub, site }) {
+      await typeAndDelete(hub, 'notes/a')
+      await site.untilHas('notes/a')
+      await site.until('has the deletion', async () => (await site.backend.json('doc/notes/a')).body === KEPT)
+      const reader = new Backend(site.daemon, signToken({ sub: 'eve', read: ['notes/*'] }))
+      assert.deepEqual(textsIn(await reader.download('notes/a')), [KEPT])
+    },
+  },
+
+  'a site with a limited grant gets no deleted text': {
+    options: { grant: { write: ['notes/*'], read: ['prices/*'] } },
+    except: { configured: IS_CONFIGURED, 'learned by the hub': IS_NOT_DIALED },
+    async check(link) {
+      const { hub, site } = link
+      const names = ['notes/a', 'prices/a']
+      await link.whileApart({ atHub: () => Promise.all(names.map(name => typeAndDelete(hub, name))) })
+      for (const name of names) await site.untilHas(name)
+      await site.daemon.stop('SIGTERM')
+      const files = readdirSync(site.daemon.dataDir, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile())
+      assert.deepEqual(textsIn(Buffer.concat(files.map(file => readFileSync(join(file.parentPath, file.name))))), [KEPT])
     },
   },
 
