@@ -3,7 +3,7 @@
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use sync_daemon_engine::net::budget::Budget;
 use sync_daemon_services::auth::revocations::{Entry, Rejected, Revocations, Target, TokenFacts, Withdrawal};
 use sync_daemon_services::auth::{Denied, MAX_TOKEN};
