@@ -21,7 +21,7 @@ use thiserror::Error;
 use tokio::sync::Mutex;
 
 use crate::access::AccessToken;
-use crate::access::identity::Identity;
+use crate::access::identity::{Holder, Identity};
 use crate::dial::{Credentials, Dialer};
 use crate::lane::Lanes;
 use crate::net::address::Target;
@@ -316,6 +316,11 @@ impl Peers {
             is_closed_member: handshake.requires_tokens && self.mesh().is_some(),
             verifier: handshake.verifier.clone()?,
         })
+    }
+
+    /// Whose tokens the configured peer with this URL has shown.
+    pub fn holders_at(&self, url: &str) -> Vec<Holder> {
+        self.0.dialed.connector().handshake.holders.as_ref().map(|it| it.at(url)).unwrap_or_default()
     }
 
     /// Begins to look for members that carry other documents than this daemon; `None` without a mesh.

@@ -367,6 +367,16 @@ describe('the token of a member', { concurrency: 3 }, () => {
     })
   }
 
+  test('is reported if a member can only be reached through the seed that is revoked', async t => {
+    const [hub, a] = await startMesh(t, 'a')
+    const behind = await Site.create(t, 'behind')
+    await behind.start('--peer', hub.url)
+    await a.untilLists('hub', 'behind')
+    const { code, output } = await a.run('revoke', '--user', 'hub')
+    assert.equal(code, 1)
+    assert.match(output, /access remains: behind may be linked only to the revoked daemon\./)
+  })
+
   test('is shown whole if a provider has signed it, but not to a limited site', async t => {
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
     const create = async (name, seed, grant = { write: ['*'] }) => {

@@ -145,6 +145,11 @@ impl Holders {
         }
     }
 
+    /// The holders under which the peer at a URL can be revoked.
+    pub(super) fn at(&self, url: &str) -> Vec<Holder> {
+        self.known(url).map(|known| vec![known.settled, known.latest]).unwrap_or_default()
+    }
+
     fn known(&self, url: &str) -> Option<Known> {
         self.entries.lock().get(url).map(|entry| entry.known.clone())
     }

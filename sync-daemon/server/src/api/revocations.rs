@@ -85,7 +85,9 @@ async fn change(mut request: Request, action: Action) -> Response {
     };
     let authenticator = &request.services().authenticator;
     // Devices prove themselves with their keys, so a daemon without tokens can still ban one.
-    if !authenticator.is_required() && request.services().devices.id().is_none() {
+    // It may also have shut out its only peer, from which no undo could arrive.
+    let may_undo = action == Action::Undo && !authenticator.revocations().in_force().is_empty();
+    if !authenticator.is_required() && request.services().devices.id().is_none() && !may_undo {
         return text(StatusCode::CONFLICT, NO_AUTHENTICATION);
     }
     let (target, expires) = match named.resolve(authenticator.has_backend()) {

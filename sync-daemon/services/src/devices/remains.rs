@@ -11,7 +11,7 @@ use crdt::internal::sorted::SortedSet;
 use crdt::sync::Interest;
 use futures_util::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
-use sync_daemon_engine::access::identity::Verifier;
+use sync_daemon_engine::access::identity::{Holder, Verifier};
 use sync_daemon_engine::access::short_fingerprint;
 use sync_daemon_engine::neighbours::{AskError, Neighbour, Topic};
 use sync_daemon_store::platform;
@@ -63,6 +63,12 @@ impl Question {
         self.alias_of(target) == self.target
     }
 
+    fn is_about_holder(&self, holder: &Holder) -> bool {
+        let targets =
+            [holder.user.as_deref().map(Target::user), holder.token_id.as_deref().map(Target::token_id)];
+        targets.iter().flatten().any(|target| self.is_about(target))
+    }
+
     fn is_about_device(&self, device: &Device) -> bool {
         let status = device.status();
         self.is_about(&Target::user(&status.id)) || self.is_about(&Target::user(status.short_id()))
@@ -100,6 +106,7 @@ enum Cause {
     Bare,
     Untold,
     Silent,
+    Behind,
 }
 
 impl Gap {
@@ -112,6 +119,7 @@ impl Gap {
             Cause::Bare => format!("revocations do not cross the link to {name}"),
             Cause::Untold => format!("{name} has not answered, and may take no revocations from here"),
             Cause::Silent => format!("{name} is away, or cannot confirm it"),
+            Cause::Behind => format!("{name} may be linked only to the revoked daemon"),
         }
     }
 }
@@ -235,7 +243,17 @@ async fn ask_all(
         ways.push((link, question.docs.clone(), true, if_silent));
     }
     for peer in &status.peers {
-        if !links.iter().any(|link| link.url() == Some(peer.url.as_str())) {
+        if host.peers.holders_at(&peer.url).iter().any(|holder| question.is_about_holder(holder)) {
+            // No revocation passes through this peer any more. Only a mesh knows who else dials it, and those of its
+            // members that the question reaches on another path close their gaps.
+            if !status.in_mesh {
+                report.gaps.push(question.gap(&peer.url, "another site", Cause::Behind));
+            } else if asker.is_none() {
+                let others =
+                    status.members.iter().filter(|it| it.connected && Some(&it.replica) != peer.id.as_ref());
+                report.gaps.extend(others.map(|it| question.gap(&it.replica, &it.name, Cause::Behind)));
+            }
+        } else if !links.iter().any(|link| link.url() == Some(peer.url.as_str())) {
             let [id, name] = [&peer.id, &peer.name].map(|it| it.as_ref().unwrap_or(&peer.url));
             report.gaps.push(question.gap(id, name, if_dialed));
         }

@@ -7,7 +7,6 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import jwt from 'jsonwebtoken'
 import { Backend } from '../support/backend.mjs'
 import { NEW_KEY, OLD_KEY, signToken } from '../support/mesh.mjs'
 import { until } from '../support/wait.mjs'
@@ -18,7 +17,7 @@ const REDIALS_MS = 4000
 const [KEPT, SECRET] = ['Agenda for Monday', 'correct horse battery staple']
 const EVERYTHING = { write: ['*'] }
 
-const IS_CONFIGURED = ['daemons/peers', 'A daemon trusts a peer that it is configured to dial with all documents, and asks it for no token.']
+const IS_CONFIGURED = ['daemons/peers', 'A daemon trusts a peer that it is configured to dial with all documents, whatever that peer\'s token allows']
 const HAS_NO_TOKEN = ['daemons/pairing', 'A paired device shows no access token, so neither expiry nor a new signing key ends its link.']
 const IS_NOT_DIALED = ['daemons/mesh', 'A site whose token may not write all documents dials the others, but is not dialed.']
 const CARRIES_LESS = ['daemons/mesh', 'A member is not dialed by those that carry more than it does.']
@@ -44,7 +43,8 @@ async function assertShutOut({ hub, site }) {
 /** One end takes the other's access away. If the command fails, it must name the other, which must indeed still sync. */
 async function assertEndsOrNames(link, actor, other) {
   const { code, output } = await actor.run(...link.isPaired ? ['unpair'] : ['revoke', '--user'], other.name)
-  if (code === 0) return assertShutOut(link)
+  // A daemon that shuts out its own --peer cannot know who else dials that.
+  if (code === 0 || output.includes('access remains: another site may be linked only to')) return assertShutOut(link)
   assert.match(output, new RegExp(`access remains: ${other.name} `))
   await assertSyncs(link)
 }
@@ -80,12 +80,11 @@ const enterRoom = (t, end, options) => synced(hocuspocus(t, end.daemon, 'room', 
 
 export const PROMISES = {
   'a revocation ends it, and an undo brings it back': {
-    except: { configured: IS_CONFIGURED },
     async check(link) {
       const { hub, site, isPaired } = link
       await assertSyncs(link)
       const target = isPaired ? ['--device', (await site.status()).device] : ['--user', site.name]
-      await hub.succeed('revoke', ...target)
+      await hub.succeed('revoke', '--here-only', ...target)
       await assertShutOut(link)
 
       await hub.succeed('revoke', '--undo', ...target)
@@ -114,7 +113,7 @@ export const PROMISES = {
     async check({ hub, site }) {
       for (const [actor, other] of [[site, hub], [hub, site]]) {
         const user = `user-of-${actor.name}`
-        const token = jwt.sign({ sub: user, read: ['notes/*'] }, OLD_KEY)
+        const token = signToken({ sub: user, read: ['notes/*'] })
         const statusAt = async end => (await new Backend(end.daemon, token).request('GET', 'doc/notes/none')).status
         assert.equal(await statusAt(other), 404)
         const { code, output } = await actor.run('revoke', '--user', user)
