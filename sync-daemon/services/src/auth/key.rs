@@ -22,7 +22,7 @@ pub(super) type KeyId = [u8; 32];
 
 #[derive(Clone, Debug)]
 pub(super) enum Key {
-    Secret { key: hmac::Key, verifies: DecodingKey, id: KeyId },
+    Secret { key: Box<hmac::Key>, verifies: DecodingKey, id: KeyId },
     Ed25519 { public: [u8; 32], private: Option<Arc<Ed25519KeyPair>> },
 }
 
@@ -48,7 +48,7 @@ impl Key {
             let public = pair.public_key().as_ref().try_into().ok()?;
             keys.push(Key::Ed25519 { public, private: Some(Arc::new(pair)) });
         }
-        let key = hmac::Key::new(hmac::HMAC_SHA256, line.as_bytes());
+        let key = Box::new(hmac::Key::new(hmac::HMAC_SHA256, line.as_bytes()));
         let id = hmac::sign(&key, b"which key it is").as_ref().try_into().ok()?;
         keys.push(Key::Secret { key, verifies: DecodingKey::from_secret(line.as_bytes()).ok()?, id });
         Some(keys)

@@ -105,8 +105,8 @@ enum Cause {
     Configured,
     Bare,
     Untold,
-    Silent,
     Behind,
+    Silent,
 }
 
 impl Gap {
@@ -243,14 +243,19 @@ async fn ask_all(
         ways.push((link, question.docs.clone(), true, if_silent));
     }
     for peer in &status.peers {
-        if host.peers.holders_at(&peer.url).iter().any(|holder| question.is_about_holder(holder)) {
+        let holders = host.peers.holders_at(&peer.url);
+        if holders.iter().any(|holder| question.is_about_holder(holder)) {
             // No revocation passes through this peer any more. Only a mesh knows who else dials it, and those of its
             // members that the question reaches on another path close their gaps.
             if !status.in_mesh {
                 report.gaps.push(question.gap(&peer.url, "another site", Cause::Behind));
             } else if asker.is_none() {
-                let others =
-                    status.members.iter().filter(|it| it.connected && Some(&it.replica) != peer.id.as_ref());
+                // Those behind the peer may count as missing already, because its link has ended.
+                let others = status.members.iter().filter(|member| {
+                    let is_its_user =
+                        member.user.is_some() && holders.iter().any(|it| it.user == member.user);
+                    !is_its_user && Some(&member.replica) != peer.id.as_ref()
+                });
                 report.gaps.extend(others.map(|it| question.gap(&it.replica, &it.name, Cause::Behind)));
             }
         } else if !links.iter().any(|link| link.url() == Some(peer.url.as_str())) {
