@@ -49,4 +49,20 @@ impl Access {
     pub fn readable(&self) -> Interest {
         self.read.join(&self.write)
     }
+
+    /// What it may read, without the attachments that it may not write and has not `asked` for one by one.
+    ///
+    /// A file stays when its reference is deleted. So an app that may only read must know a file's hash to get it, and cannot
+    /// list the others. A daemon stores the files for its own apps, and gets all.
+    pub(crate) fn readable_with_known_files(&self, asked: &Interest) -> Interest {
+        // The parts of one file start with `h/HASH/` or, with the random id that its head tells, `p/ID/`.
+        let is_of_one_file = |prefix: &String| {
+            prefix.split(DocId::PART_MARK).nth(2).is_some_and(|rest| rest.matches('/').count() >= 2)
+        };
+        let mut known = Interest { prefixes: asked.prefixes.clone(), names: Vec::new() };
+        known.prefixes.retain(is_of_one_file);
+        let mut docs = self.read.clone();
+        docs.prefixes.retain(|prefix| self.daemon || !prefix.starts_with(DocId::PART_MARK));
+        docs.join(&known.meet(&self.read)).join(&self.write)
+    }
 }

@@ -176,7 +176,7 @@ impl Link {
         let capabilities = Capabilities(hello.optional);
         let asked = self.scope.admit(hello.role, hello.interest)?;
         self.decisions.confirm(&asked);
-        let theirs = self.scope.restrict(&asked);
+        let theirs = self.scope.grant(&asked);
         if hello.role == Role::Daemon {
             self.broadcasts.enable();
         }

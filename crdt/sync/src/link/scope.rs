@@ -14,6 +14,8 @@ pub(crate) struct Scope {
     long_interest: Option<Box<Interest>>,
     /// The peer's permissions here; `None` means full access.
     access: Option<Box<Access>>,
+    /// All that the peer is offered, while its interest reaches files that it may not list.
+    offered: Option<Box<Interest>>,
     /// The documents that the peer may delete, if it may write them; `None` means all.
     deletable: Option<Box<Interest>>,
     /// Whether the peer may only read, whatever permissions it is given.
@@ -146,8 +148,25 @@ impl Scope {
 
     /// The part of an interest, the peer's or ours, that may be used on this link.
     pub(crate) fn restrict(&self, interest: &Interest) -> Interest {
-        let readable = |access: &Access| interest.meet(&access.readable());
-        self.access.as_deref().map_or_else(|| interest.clone(), readable)
+        match (&self.offered, &self.access) {
+            (Some(offered), _) => interest.meet(offered),
+            (None, Some(access)) => interest.meet(&access.readable()),
+            (None, None) => interest.clone(),
+        }
+    }
+
+    /// Returns the part of a new interest of the peer that applies.
+    pub(crate) fn grant(&mut self, asked: &Interest) -> Interest {
+        let before = self.offered.take();
+        let readable = self.restrict(asked);
+        let has_files = readable.prefixes.iter().any(|prefix| prefix.starts_with(DocId::PART_MARK));
+        let access = self.access.as_ref().filter(|_| has_files);
+        // Usually the peer asks only for files that it knows, and then it can be offered all of them.
+        let offered = access.map(|access| access.readable_with_known_files(asked));
+        self.offered = offered.filter(|offered| !offered.includes_all(&readable)).map(Box::new);
+        // Both sides must compare the same documents, so the peer is told what it does not get.
+        self.send_interest |= self.offered != before;
+        if self.offered.is_some() { self.restrict(asked) } else { readable }
     }
 
     /// Checks the role and the interest in the peer's Hello, and returns the whole interest.

@@ -215,7 +215,7 @@ impl<D: Document> Node<D> {
     }
 
     fn handle_interest(&mut self, now: Millis, id: LinkId, interest: &Interest) {
-        let Some(theirs) = self.links.get(&id).map(|link| link.scope.restrict(interest)) else { return };
+        let Some(theirs) = self.links.get_mut(&id).map(|link| link.scope.grant(interest)) else { return };
         self.docs.index_prefixes_for(&theirs);
         let before = self.links.set_interest(id, theirs);
         self.docs.abandon_index(&before, || self.links.has_interest(&before));

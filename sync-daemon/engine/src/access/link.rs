@@ -2,9 +2,6 @@
 //!
 //! A link lists whatever it may read: the peer can subscribe to any prefix of that. So a link starts with the documents that
 //! may be listed, and gets each of the others when the peer subscribes to its exact name.
-//!
-//! Files are granted in the same way to an app that may only read their document. It gets each one when it subscribes to its
-//! hash, which it finds in the document. So it cannot get a file whose reference was deleted before it came.
 
 use crdt::sync::deleted_prefixes::{records_about, records_within};
 use crdt::sync::{Access, DocId, Document, Interest, Lane, LinkId, MAX_INTERESTS, Node};
@@ -32,20 +29,18 @@ impl LinkAccess {
         let lists_all = permissions.list.includes_all(&whole.readable());
         let listed = if lists_all { whole.clone() } else { within(whole, &permissions.list) };
         let fits = count(&listed) <= MAX_AT_START;
-        let start = if fits {
-            with_records(with_known_files(listed.clone(), &Interest::default()))
-        } else {
-            Access { daemon: whole.daemon, ..Access::default() }
-        };
-        let has_all = lists_all && fits && start.readable().includes_all(&listed.readable());
         let deletes_all = permissions.delete.includes_all(&whole.write) && !granted.has_arbiter();
         // Removing an attachment is an edit of its document.
         let parts = Interest { prefixes: vec![reserved::MARK.into()], names: Vec::new() };
         LinkAccess {
-            access: start,
+            access: if fits {
+                with_records(listed)
+            } else {
+                Access { daemon: whole.daemon, ..Access::default() }
+            },
             deletable: (!deletes_all).then(|| permissions.delete.join(&parts)),
             undecided: Interest::default(),
-            can_grow: granted.has_arbiter() || !has_all,
+            can_grow: granted.has_arbiter() || !lists_all || !fits,
         }
     }
 
@@ -113,7 +108,6 @@ impl LinkAccess {
             }
         }
 
-        let wanted = with_known_files(wanted, asked);
         let read = beyond(&wanted.read, &self.access.readable());
         let write = beyond(&wanted.write, &self.access.write);
         if read == Interest::default() && write == Interest::default() {
@@ -129,28 +123,6 @@ impl LinkAccess {
         }
         Ok(true)
     }
-}
-
-/// Of the attachments that an app may only read, leaves those that it has `asked` for one by one. A daemon stores the files
-/// for its own apps, and so gets all.
-fn with_known_files(access: Access, asked: &Interest) -> Access {
-    if access.daemon {
-        return access;
-    }
-    let mut known = Interest::default();
-    for prefix in asked.prefixes.iter().filter(|prefix| reserved::is_reserved(prefix)) {
-        // An app tries this name, which no part has, to learn whether it may read the files of a document.
-        let owner = reserved::owner_name(prefix).parse::<DocId>().ok();
-        let probe = owner.as_ref().and_then(reserved::prefix_of);
-        known.names.extend(probe.and_then(|name| name.parse::<DocId>().ok()));
-        // The parts of one file start with `h/HASH/` or, with the random id that its head tells, `p/ID/`.
-        if prefix.split(reserved::MARK).nth(2).is_some_and(|rest| rest.matches('/').count() >= 2) {
-            known.prefixes.push(prefix.clone());
-        }
-    }
-    let (known, mut docs) = (known.meet(&access.read), access.read);
-    docs.prefixes.retain(|prefix| !reserved::is_reserved(prefix));
-    Access { read: docs.join(&known), write: access.write, daemon: false }
 }
 
 /// Lets a daemon get the records of the deleted prefixes that concern it, and send those of the prefixes that it may write.

@@ -25,6 +25,7 @@ const QUIET_FOR: Duration = Duration::from_secs(5);
 /// A subscription to the parts with a prefix. A daemon needs none, and is always current.
 pub(super) struct Watch {
     documents: Documents,
+    doc: DocId,
     /// A name that has the same permissions as the parts.
     part: DocId,
     /// Dropping this ends the subscription.
@@ -40,12 +41,14 @@ impl Watch {
         if self.subscription.is_none() {
             return Ok(true);
         }
-        let part = self.part.clone();
+        let (doc, part) = (self.doc.clone(), self.part.clone());
         let look = move |driver: &mut Driver| {
             let links = Vec::from_iter(driver.node.links().map(|(link, ..)| link));
             let is_in_sync = !driver.has_daemons() || links.iter().any(|link| driver.node.is_in_step(*link));
             let is_busy = links.is_empty() || links.iter().any(|link| driver.node.lacks(*link));
-            driver.stranded(&part, false).map_or(Ok((!links.is_empty(), is_in_sync, is_busy)), Err)
+            // An app that may only read is offered just the files that it has asked for, so its document decides.
+            let refusal = driver.stranded(&doc, false).and(driver.stranded(&part, false));
+            refusal.map_or(Ok((!links.is_empty(), is_in_sync, is_busy)), Err)
         };
         let lanes =
             self.documents.lanes().with_each(look).await?.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -70,6 +73,7 @@ impl Attachments {
     pub(super) async fn watch(&self, prefix: String) -> Result<Watch, AttachmentError> {
         let mut watch = Watch {
             documents: self.documents.clone(),
+            doc: self.doc.clone(),
             part: self.any_part()?,
             subscription: None,
             pauses: Backoff::new(FIRST_PAUSE, LONGEST_PAUSE),
