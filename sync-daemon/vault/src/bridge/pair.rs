@@ -190,7 +190,7 @@ impl Pair {
             Step::Apply(deltas) => self.apply(sides.documents, doc, deltas).await?,
             Step::SealEdits(since) => self.seal(sides, doc, since).await?,
             Step::RemoveDeadMarks => {
-                sides.documents.edit(doc, |doc, _| doc.remove_dead_marks()).await?;
+                sides.documents.edit(doc, |doc, _| doc.remove_dead_marks()).await?.into_value();
             }
             Step::SealSnapshot => self.seal(sides, doc, VersionVector::new()).await?,
             Step::PublishDeletion(key, bytes) => sides.membership.publish_deletion(key, bytes).await?,
