@@ -15,7 +15,7 @@ import { Doc } from './doc.js'
 import type { Engine } from './engine.js'
 import type { CopyOptions } from './handles/copies.js'
 import { checkMovable, type Movable } from './handles/moves.js'
-import { checkName } from './generated/bindings.js'
+import { checkName, isAmbiguous } from './generated/bindings.js'
 import { init } from './init.js'
 import { Listeners } from './listeners.js'
 import { review, type Review, type ReviewOptions } from './review.js'
@@ -101,7 +101,26 @@ export class SyncedDoc extends Doc {
     }
     const doc = create()
     await doc.#coordinator.start(connection, unmoved.map(decodeRecord))
+    // The names in a vault never reach a URL.
+    if (!doc.sealsFiles && isAmbiguous(name)) await doc.#requireExisting()
     return doc
+  }
+
+  /** Closes the document and rejects, unless this device or its daemon has it. No edit is thus made under a refused name. */
+  async #requireExisting(): Promise<void> {
+    const { status, replica } = this.#coordinator
+    await status.until(() => {
+      const { state, error } = status.status
+      return !replica.isEmpty || state === 'synced' || state === 'offline' || error !== undefined
+    })
+    if (!replica.isEmpty) return
+    const { state, error } = status.status
+    await this.close()
+    const doubt = state === 'synced' ? '' : '; no daemon has said that it exists already'
+    throw new TypeError(
+      `the name of a new document must not have an empty, "." or ".." segment, as ${JSON.stringify(this.name)} has${doubt}`,
+      { cause: error },
+    )
   }
 
   get presence(): Presence {

@@ -39,6 +39,29 @@ impl DocId {
         &self.name
     }
 
+    /// Whether the name has an empty, `.` or `..` segment, so that a proxy may turn it into another one. Daemons and
+    /// apps create no documents with such names, but keep those that exist.
+    ///
+    /// ```
+    /// let is_ambiguous = |name: &str| name.parse::<crdt::sync::DocId>().unwrap().is_ambiguous();
+    /// assert!(["a//b", "/a", "a/", "a/./b", "..", "yjs/a//b"].into_iter().all(is_ambiguous));
+    /// assert!(!["a/b", "a/.b", "...", "yjs//docs/a/"].into_iter().any(is_ambiguous));
+    /// ```
+    pub fn is_ambiguous(&self) -> bool {
+        let mut path = self.split().map_or(self.as_str(), |(name, _)| name);
+        // Yjs apps often name a room after the path of their page, which starts with a slash and may end with one.
+        if let Some(room) = path.strip_prefix("yjs/") {
+            path = room.strip_prefix('/').unwrap_or(room);
+            if path.is_empty() {
+                return false;
+            }
+            path = path.strip_suffix('/').unwrap_or(path);
+        }
+        // Attachments and the records of deleted prefixes contain names that exist already.
+        !self.name.starts_with(Self::PART_MARK)
+            && path.split('/').any(|segment| matches!(segment, "" | "." | ".."))
+    }
+
     /// The hash of the name, by which documents are ordered. It is the same on all machines.
     pub fn name_hash(&self) -> u64 {
         self.key[0]

@@ -57,6 +57,12 @@ pub fn check_name(name: &str) -> Result<()> {
     parse_name(name).map(drop)
 }
 
+/// Whether a proxy may turn this name into another one, so that no new document gets it.
+#[wasm_bindgen(js_name = isAmbiguous)]
+pub fn is_ambiguous(name: &str) -> Result<bool> {
+    Ok(parse_name(name)?.is_ambiguous())
+}
+
 fn parse_name(name: &str) -> Result<DocId> {
     name.parse().map_err(type_error)
 }

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 
 use crdt::Doc;
 use crdt::doc::{AnyDoc, MapMut, Rule, Shape, Subscription, UndoManager};
-use crdt::sync::{DocId, OpenError};
+use crdt::sync::{DocId, Kind, OpenError};
 use sync_daemon_engine::documents::doc_status::DocStatus;
+use sync_daemon_engine::documents::loading::Loading;
 use sync_daemon_engine::documents::presence::Presences;
 use sync_daemon_engine::documents::{Documents, Written};
 use sync_daemon_engine::lane::driver::Driver;
@@ -263,6 +264,10 @@ impl<T: Content> Binding<T> {
         }
         // Without its subscription, a successor would seem to be a document that no daemon carries.
         self.documents.follow(&self.name).await?;
+        // No new document gets such a name, so one that a daemon has must arrive before the initial content is written.
+        if id.is_ambiguous() && self.documents.version(id).await?.is_empty() {
+            Loading::Missing.wait(&self.documents, id, Kind::DOC).await;
+        }
         // Subscribers hear of an edit when it ends, so the view has to start in a later one.
         let options = Arc::clone(&self.options);
         let initialized = self.documents.edit(id, move |doc, _| options.initialize(doc)).await?;

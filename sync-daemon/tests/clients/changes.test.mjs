@@ -165,14 +165,14 @@ test('the search example finds text, forgets deleted documents, and starts again
   const relay = await Relay.start(t, target)
   const index = searchIndex(t)
   index.follow(relay, '--prefix', 'notes/')
-  const docs = { 'notes/a b?#%': { title: 'Oat milk AND tea' }, 'notes/../c': { list: [{ text: 'C++ "tips"\u001b[2J' }] } }
+  const docs = { 'notes/a b?#%': { title: 'Oat milk AND tea' }, 'notes/..c': { list: [{ text: 'C++ "tips"\u001b[2J' }] } }
   for (const [name, value] of Object.entries({ ...docs, 'notes/gone': { title: 'milk' }, other: { title: 'milk' } })) await put(first, name, value)
   await index.equals({ ...docs, 'notes/gone': { title: 'milk' } })
   await first.command('delete', 'notes/gone')
   await index.equals(docs)
 
   assert.deepEqual(await index.search('MILK', 'AND'), ['notes/a b?#%\tOat [milk] [AND] tea'])
-  assert.deepEqual(await index.search('c++', '"tips', '*'), ['notes/../c\t[C]++ "[tips]" [2J'])
+  assert.deepEqual(await index.search('c++', '"tips', '*'), ['notes/..c\t[C]++ "[tips]" [2J'])
   assert.deepEqual(await index.search('title: NEAR( -x'), [])
 
   await put(second, 'notes/new', { title: 'coffee' })

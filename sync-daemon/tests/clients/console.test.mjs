@@ -140,7 +140,7 @@ test('the graph follows a link that stalls, is cut and heals', async t => {
 
 test('documents are found, opened and followed, and their text stays text', async t => {
   const daemon = await startDaemon(t, 'berlin')
-  const hostile = [MARKUP, '"><script>alert(1)</script>', 'a//b/../c?d#e%41 +&', '__proto__', `long/${'w'.repeat(600)}`]
+  const hostile = [MARKUP, '"><script>alert(1)</script>', 'a/b/..c?d#e%41 +&', '__proto__', `long/${'w'.repeat(600)}`]
   for (const name of [...hostile, 'invoice\u202efdp.exe']) await put(daemon, name, `${MARKUP.slice(0, 4)}=${MARKUP}`, '__proto__=1')
   await put(daemon, 'notes/shopping', 'title=Shopping', 'id=9007199254740993', 'items/milk=true')
   const writer = sign({ write: ['*'] })

@@ -12,8 +12,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::sockets::Socket;
 use crate::support::{
-    Finished, PATIENCE, daemon, free_address, has, new_keys, pause, program, put, start_in, until, url,
-    within,
+    Finished, PATIENCE, bring, daemon, free_address, has, new_keys, pause, program, put, start_in, until,
+    url, within,
 };
 
 pub(crate) const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
@@ -291,6 +291,7 @@ async fn commands_and_links_work_under_a_path_prefix() {
         PeerConfig { listen: Some(hidden), data_dir: Some(dir.path().into()), ..daemon("behind", &[]) };
     let behind = Peer::start_with(config, options).await.unwrap();
     assert_eq!(behind.status().await.unwrap().address, format!("ws://{front}/crdt/sync"));
+    bring(&behind, "a//b").await;
     for (n, path) in ["/crdt", "/crdt/", "/crdt/sync"].into_iter().enumerate() {
         let to = format!("HTTP://{front}{path}");
         expect(&format!("put a//b x={n} --to {to}"), 0, &format!("durable at {front}/crdt\n")).await;
@@ -302,7 +303,7 @@ async fn commands_and_links_work_under_a_path_prefix() {
     }
     assert_eq!(
         behind.version(&"a//b".parse().unwrap()).await.unwrap().len(),
-        1,
+        2,
         "the daemon ran the commands"
     );
     expect(&format!("get missing --to {front}/crdt"), 1, "no such document").await;
@@ -332,6 +333,7 @@ async fn a_proxy_that_merges_slashes_does_not_redirect_a_write() {
     let peer = start_in(&dir, daemon("d", &[])).await;
     let rules = &[("/v1/command/a%2F%2F", "/v1/command/a/"), ("/v1/doc/a%2F%2F", "/v1/doc/a/"), ("/", "/")];
     let front = proxy(peer.local_addr().unwrap(), rules).await;
+    bring(&peer, "a//b").await;
     expect(&format!("put a//b x=1 --to {front}"), 0, "saved in a//b").await;
     expect(&format!("delete a//b --to {front}"), 1, "a proxy has changed").await;
     assert_eq!(Vec::from_iter(peer.status().await.unwrap().docs.into_iter().map(|doc| doc.name)), ["a//b"]);

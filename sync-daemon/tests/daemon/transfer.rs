@@ -104,9 +104,8 @@ async fn write_awkward_names(peer: &Peer) {
     let short = "a|a/b|a.crdt/b|a.json/b|A|A/b|A^1|%41|.|..|../out|a/../../up|/etc/passwd|a//b|a/|..\\up|c:\\x|c:|CON|nul.txt|\
                  com1/x|dot.|space | |é|e\u{301}|.hidden|100%|x?y#z&+|automerge:a/b";
     for name in short.split('|').chain(long.iter().map(String::as_str)) {
-        let value = name.to_owned();
-        let written = peer.transact(&id(name), move |tx| tx.put("name", value)).await.unwrap();
-        peer.wait_durable(&id(name), &written.version).await.unwrap(); // The listing shows a document once it is durable.
+        let version = crate::support::bring(peer, name).await;
+        peer.wait_durable(&id(name), &version).await.unwrap(); // The listing shows a document once it is durable.
     }
 }
 
@@ -133,8 +132,11 @@ async fn every_name_gets_a_file_of_its_own_inside_the_folder_and_comes_back() {
             );
         }
         let new = scratch.start(&format!("new-{format}")).await;
-        assert_says(&scratch.run(&url(&new), &["import", &out], 0).await, &["34 documents: 34 imported\n"]);
-        assert_eq!(values(&new).await, expected);
+        let text = scratch.run(&url(&new), &["import", &out], 1).await;
+        assert_says(&text, &["27 imported", "7 failed", "-> a//b: ", "segment"]);
+        let mut imported = expected.clone();
+        imported.as_object_mut().unwrap().retain(|name, _| !id(name).is_ambiguous());
+        assert_eq!(values(&new).await, imported);
     }
 }
 
@@ -230,7 +232,7 @@ async fn json_overwrites_edits_only_on_request_and_deleted_documents_stay_delete
 async fn a_native_file_is_preferred_to_the_json_of_its_document() {
     let scratch = Scratch::new();
     let (old, new) = (scratch.start("old").await, scratch.start("new").await);
-    for name in ["t1", "a//b"] {
+    for name in ["t1", &"a".repeat(300)] {
         old.transact(&id(name), |tx| tx.text("t").insert(0, "stale")).await.unwrap().into_value();
     }
     scratch.write("in/page.yjs", YJS_UPDATE);

@@ -200,16 +200,16 @@ async fn a_mesh_forwards_strong_requests_to_its_decider_once() {
     let spoke = start(linked_to(hub.address), url(hub.address)).await;
     check_routes(spoke.address, hub.address).await;
 
-    let create = |to| send(to, "PUT names/a%2F%2Fb", &CREATE, r#"{"x":1}"#);
+    let create = |to| send(to, "PUT names/a%2F%25b", &CREATE, r#"{"x":1}"#);
     let race = join_all([hub.address, spoke.address].repeat(4).into_iter().map(create)).await;
     let count = |status| race.iter().filter(|reply| reply.status == status).count();
     assert_eq!((count(201), count(412)), (1, 7));
-    let read = get(spoke.address, "names/a%2F%2Fb?consistency=linearizable").await;
+    let read = get(spoke.address, "names/a%2F%25b?consistency=linearizable").await;
     assert_eq!(read.json(), json!({"x": 1}));
     let if_match = format!("if-match: {}", read.header("etag"));
     for status in [200, 412] {
         assert_eq!(
-            send(spoke.address, "PUT names/a%2F%2Fb", &[JSON, &if_match], r#"{"x":2}"#).await.status,
+            send(spoke.address, "PUT names/a%2F%25b", &[JSON, &if_match], r#"{"x":2}"#).await.status,
             status
         );
     }

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use crdt::VersionVector;
 use crdt::codec::Writer;
-use crdt::sync::{DocId, Interest, Role};
+use crdt::sync::{DocId, Interest, Kind, Role};
+use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use sync_daemon::{Peer, PeerConfig, PeerOptions, Quota, QuotaScope};
 use tempfile::TempDir;
 
@@ -73,6 +73,14 @@ pub(crate) fn free_address() -> SocketAddr {
 pub(crate) async fn put(peer: &Peer, key: &str, n: i64) -> VersionVector {
     let key = key.to_owned();
     peer.edit(&note(), move |doc, now| doc.transact(now, |tx| tx.put(&key, n))).await.unwrap().version
+}
+
+/// Gives a peer a document that was made elsewhere, and so may have any name. Its field `name` has that name.
+pub(crate) async fn bring(peer: &Peer, name: &str) -> VersionVector {
+    let mut doc = Doc::new(ReplicaId::from_u128(7));
+    doc.transact(1, |tx| tx.put("name", name));
+    peer.apply(&id(name), Kind::DOC, doc.delta_since(&VersionVector::new())).await.unwrap();
+    doc.version().clone()
 }
 
 /// Waits until a peer has this version of [`note`].

@@ -125,6 +125,7 @@ impl From<OpenError> for Refusal {
             OpenError::Deleted => Code::Deleted,
             OpenError::OtherKind(kind) => Refusal::not_yjs(kind).code,
             OpenError::NotCarried => Code::NotCarried,
+            OpenError::AmbiguousName => Code::Invalid,
             OpenError::TooManyWriters => Code::OverLimit,
             _ => Code::Retry,
         };

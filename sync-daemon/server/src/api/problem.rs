@@ -116,7 +116,9 @@ impl From<PeerError> for Problem {
             }
             PeerError::InvalidPrefix { .. } => (StatusCode::BAD_REQUEST, "invalid_parameter"),
             PeerError::NameInUse => (StatusCode::CONFLICT, "name_in_use"),
-            PeerError::NameTooLong => (StatusCode::BAD_REQUEST, "invalid_name"),
+            PeerError::NameTooLong | PeerError::Open(OpenError::AmbiguousName) => {
+                (StatusCode::BAD_REQUEST, "invalid_name")
+            }
             PeerError::Mirrored => (StatusCode::FORBIDDEN, "read_only"),
             PeerError::Open(OpenError::NotCarried) => (StatusCode::MISDIRECTED_REQUEST, "not_carried"),
             PeerError::Open(OpenError::UnknownKind(_) | OpenError::OtherKind(_)) | PeerError::OtherKind => {

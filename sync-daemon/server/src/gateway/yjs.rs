@@ -548,8 +548,7 @@ fn exchange_in(
     let written = session.bytes_to_write(&inputs);
     let over_quota = payer.charge(id, if written > 0 { &inputs } else { &[] });
     if written > 0 && over_quota.is_none() {
-        // Creates the document if needed; fails if it cannot be written.
-        driver.node.edit(now, id, Kind::YJS, |_| ())?;
+        driver.open_for_edit(now, id, Kind::YJS)?;
     }
     let asks = inputs.iter().any(|input| matches!(input, Input::Has(_)));
     let lacking = driver.node.version(id).map_or(0, |version| session.lacking_events(version));

@@ -113,6 +113,7 @@ fn peer_cause(error: &PeerError) -> Cause {
         PeerError::Open(OpenError::NotCarried | OpenError::TooMany | OpenError::TooManyWriters) => {
             Cause::Request
         }
+        PeerError::Open(OpenError::AmbiguousName) => Cause::Request,
         PeerError::NameTooLong | PeerError::Mirrored | PeerError::Edit(_) => Cause::Request,
         _ => Cause::Daemon,
     }

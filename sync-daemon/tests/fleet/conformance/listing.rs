@@ -10,15 +10,14 @@ use sync_daemon::internal::http::encode_percent;
 use super::documents::durable;
 use super::feed::assert_feed;
 use super::store::Store;
-use crate::support::{address, bearer, get, id, send, writer};
+use crate::support::{address, bearer, bring, get, send, writer};
 
 type IsExpected = fn(&str) -> bool;
 
 /// Writes each name into the document of that name.
 async fn write(peer: &Peer, names: &[String]) {
     for name in names {
-        let own = name.clone();
-        peer.transact(&id(name), move |tx| tx.put("name", &*own)).await.unwrap().into_value();
+        bring(peer, name).await;
         durable(peer, name).await;
     }
 }

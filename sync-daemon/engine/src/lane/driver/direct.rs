@@ -144,7 +144,7 @@ impl Driver {
         edit: impl FnOnce(&mut AnyDoc) -> R,
     ) -> Result<R, PeerError> {
         let now = self.now();
-        self.node.edit(now, id, Kind::DOC, |_| ())?; // checks whether editing is allowed
+        self.open_for_edit(now, id, Kind::DOC)?;
         let mut lent = self.node.offload(id).ok_or(OpenError::Parked)?;
         self.request_turn();
         let has_store = self.has_store();

@@ -2,7 +2,7 @@
 
 use crdt::VersionVector;
 use crdt::doc::{AnyDoc, Rollback};
-use crdt::sync::{DocId, Kind, Millis, Offloaded, OpenError, Role};
+use crdt::sync::{DocId, Kind, Millis, Offloaded, OpenError};
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform;
 use sync_daemon_store::platform::Queue;
@@ -10,7 +10,6 @@ use sync_daemon_store::reserved::is_reserved;
 use sync_daemon_store::storage::Read;
 use tokio::sync::oneshot;
 
-use super::membership::is_only_readable;
 use super::offload::{After, Edit, Finished, Job, Refuse};
 use super::{Command, Driver, LaneStore, Publish, Work};
 use crate::lane::OFFLOAD_EVENTS;
@@ -93,8 +92,18 @@ impl Driver {
         self.run_edit(now, id, kind, Edit::new(edit, answer))
     }
 
+    /// Checks that a document may be edited here, and creates it if needed. Links still bring documents of any name,
+    /// because their edits have been made already.
+    pub fn open_for_edit(&mut self, now: Millis, id: &DocId, kind: Kind) -> Result<(), OpenError> {
+        let is_empty = self.node.version(id).is_none_or(VersionVector::is_empty);
+        if is_empty && id.is_ambiguous() && !self.is_lost(id) {
+            return Err(OpenError::AmbiguousName);
+        }
+        self.node.edit(now, id, kind, |_| ())
+    }
+
     fn run_edit(&mut self, now: Millis, id: &DocId, kind: Kind, edit: Edit) -> Result<(), OpenError> {
-        self.node.edit(now, id, kind, |_| ())?; // checks whether editing is allowed
+        self.open_for_edit(now, id, kind)?;
         let offloaded = self.node.offload(id).ok_or(OpenError::Parked)?;
         let has_store = self.has_store();
         self.run_or_offload(now, offloaded, false, Box::new(move |offloaded| edit.run(offloaded, has_store)));
@@ -274,8 +283,7 @@ impl Driver {
     /// Removes the trash and the marks of the text that was deleted up to a version, and then has the store drop them. The
     /// document must be in memory. This is an edit, so an app or a mirror leaves it to the daemons that may write.
     pub fn remove_dead_marks(&mut self, now: Millis, doc: &DocId, before: VersionVector) {
-        let is_daemon = self.node.config().role == Role::Daemon;
-        if !is_daemon || self.quotas.check_writable(doc).is_err() || is_only_readable(&self.node, doc) {
+        if !self.node.may_clean_up(doc) {
             return;
         }
         let wall = platform::wall_clock_ms();
