@@ -15,6 +15,7 @@ pub(crate) mod doc_index;
 pub(crate) mod gossip;
 pub(crate) mod handshake;
 pub(crate) mod leftovers;
+pub(crate) mod parts;
 pub(crate) mod peer_doc;
 pub(crate) mod peer_docs;
 pub(crate) mod presence;

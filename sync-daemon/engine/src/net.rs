@@ -3,6 +3,7 @@
 pub mod address;
 pub mod admission;
 pub mod budget;
+pub mod cluster;
 pub mod greeting;
 pub mod pulse;
 pub mod size;

@@ -59,7 +59,8 @@ impl Streams {
     pub async fn connect(&self, stream: impl ByteStream, granted: Granted) -> io::Result<Link> {
         let (reader, writer) = tokio::io::split(stream);
         let mut headers = HeaderMap::new();
-        self.greeting.write(&mut headers);
+        let (own, is_daemon) = (self.greeting.with_limit(None), granted.access().daemon);
+        own.write(&mut headers);
         let upgrade =
             dial::upgrade(Box::new(reader), Box::new(writer), granted, "ws://localhost/sync", &headers);
         let (ws, answer) =
@@ -70,17 +71,19 @@ impl Streams {
             })?;
         let theirs = Greeting::read(&answer);
         self.greeting.check_link(&theirs).map_err(refused)?;
-        ws.get_ref().wire().agree(self.greeting.terms_with(&theirs));
+        self.greeting.join(&theirs, is_daemon).await.map_err(refused)?;
+        ws.get_ref().wire().agree(own.terms_with(&theirs));
         Ok(Link { ws, streams: self.clone() })
     }
 
     /// Answers the handshake. The other side gets the permissions in `granted`.
     pub async fn accept(&self, mut stream: impl ByteStream, granted: Granted) -> io::Result<Link> {
-        let mut theirs = Greeting::default();
+        let (mut own, mut theirs) = (Greeting::default(), Greeting::default());
         #[allow(clippy::result_large_err, reason = "the library defines this callback")]
         let answer = |request: &Request, mut response: Response| {
             theirs = Greeting::read(request.headers());
-            self.greeting.answer_to(&theirs).write(response.headers_mut());
+            own = self.greeting.answer_to(&theirs);
+            own.write(response.headers_mut());
             let Err(conflict) = self.greeting.check_link(&theirs) else { return Ok(response) };
             // A daemon that is too old sees no conflict in the headers, and reports this text.
             let mut refusal = ErrorResponse::new(Some(conflict.to_string()));
@@ -93,10 +96,11 @@ impl Streams {
         let result = handshake.await.map_err(|_| late())?.map(drop);
         self.greeting.check_link(&theirs).map_err(refused)?;
         result.map_err(|error| failed(&error))?;
+        self.greeting.join(&theirs, granted.access().daemon).await.map_err(refused)?;
 
         let (reader, writer) = tokio::io::split(stream);
         let wire = Wire::accepted(Box::new(writer), granted);
-        wire.agree(self.greeting.answer_to(&theirs).terms_with(&theirs));
+        wire.agree(own.terms_with(&theirs));
         let pipe = Pipe::new(Box::new(reader), wire);
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(conn::settings())).await;
         Ok(Link { ws, streams: self.clone() })

@@ -2,7 +2,8 @@
 
 use sync_daemon::{Credentials, Grant, Peer, PeerConfig, PeerOptions};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
+use tokio_tungstenite::tungstenite::ClientRequestBuilder;
 
 use crate::support::*;
 
@@ -85,6 +86,86 @@ async fn only_differently_named_clusters_refuse_each_other() {
     assert!(get(address(&production), "/metrics").await.text().contains("cause=\"cluster\""));
     for name in [None, Some(" Production ")] {
         has(&in_cluster(name, &[url(&production)]).await, &version).await;
+    }
+}
+
+async fn cluster_of(peer: &Peer) -> Option<String> {
+    peer.status().await.unwrap().cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_stays_with_the_store_and_its_backups_until_another_is_configured() {
+    let (production, dir) = (in_cluster(Some("production"), &[]).await, tempfile::tempdir().unwrap());
+    let staging = in_cluster(Some("staging"), &[]).await;
+    let laptop = start_in(dir.path().join("laptop"), daemon("laptop", &[url(&production)])).await;
+    has(&laptop, &put(&production, "x", 1).await).await;
+    program(&["backup", "backup"]).to(address(&laptop)).in_dir(&dir).run().await.says(0, "saved");
+    program(&["restore", "backup", "--data-dir", "copy"]).in_dir(&dir).run().await.says(0, "restored");
+    laptop.shutdown().await;
+    for store in ["laptop", "copy"] {
+        let moved = start_in(dir.path().join(store), daemon(store, &[url(&staging)])).await;
+        is_refused(&moved, r#"cluster "staging", and this daemon to "production""#).await;
+        moved.shutdown().await;
+    }
+    assert_eq!(documents(&staging).await, 0);
+
+    for name in [Some("staging"), None] {
+        let mut options = PeerOptions::default();
+        options.cluster = name.map(str::to_owned);
+        let config = PeerConfig { data_dir: Some(dir.path().join("copy")), ..daemon("copy", &[]) };
+        let renamed = Peer::start_with(config, options).await.unwrap();
+        assert_eq!(cluster_of(&renamed).await.as_deref(), Some("staging"));
+        renamed.shutdown().await;
+    }
+}
+
+/// Both clusters meet a chain whose links are open already, at once, and with any side dialing.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_chain_of_unnamed_daemons_connects_two_clusters() {
+    for (length, dialers) in [1, 3].into_iter().flat_map(|length| (0..4).map(move |bits| (length, bits))) {
+        let mut chain = vec![in_cluster(None, &[]).await];
+        for _ in 1..length {
+            chain.push(in_cluster(None, &[url(chain.last().unwrap())]).await);
+        }
+        let (first, last) = (&chain[0], chain.last().unwrap());
+        has(last, &put(first, "x", 1).await).await;
+        let join = async |name: &str, end: &Peer, dials: bool| {
+            let named = in_cluster(Some(name), &[]).await;
+            bring(&named, name).await;
+            let (from, to) = if dials { (&named, end) } else { (end, &named) };
+            from.add_peer(&url(to)).await.unwrap();
+            named
+        };
+        let (a, b) = tokio::join!(join("a", first, dialers & 1 == 0), join("b", last, dialers & 2 == 0));
+
+        let holds = async |peer: &Peer, name: &str| !peer.version(&id(name)).await.unwrap().is_empty();
+        let all = Vec::from_iter(chain.iter().chain([&a, &b]));
+        for &peer in &all {
+            until("a cluster's document", async || holds(peer, "a").await || holds(peer, "b").await).await;
+        }
+        let links = || all.iter().flat_map(|peer| peer.peers());
+        until("the refusal", async || links().any(|it| it.error.is_some_and(|it| it.contains("belongs to"))))
+            .await;
+        for &peer in &all {
+            let cluster = cluster_of(peer).await.unwrap();
+            assert_eq!([holds(peer, "a").await, holds(peer, "b").await], [cluster == "a", cluster == "b"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_a_daemon_can_name_a_daemon() {
+    let hub = Peer::start(PeerConfig { keys: Some(keys()), ..daemon("hub", &[]) }).await.unwrap();
+    for (has_rights, has_id) in [(false, true), (true, false), (true, true)] {
+        let token = keys().sign(&Grant { daemon: has_rights, ..writer("ada") }).unwrap();
+        let uri = format!("{}/sync?access_token={token}", url(&hub)).parse().unwrap();
+        let mut request = ClientRequestBuilder::new(uri).with_header("sync-cluster", "theirs");
+        if has_id {
+            request = request.with_header("sync-daemon-id", "other").with_header("sync-release", "0.6.0");
+        }
+        let stream = TcpStream::connect(address(&hub)).await.unwrap();
+        tokio_tungstenite::client_async(request, stream).await.unwrap();
+        assert_eq!(cluster_of(&hub).await.is_some(), has_rights && has_id);
     }
 }
 

@@ -142,10 +142,7 @@ async fn only_fully_trusted_members_of_the_cluster_are_offered() {
     let seeds = [url(&seed.peer)];
     let limited = Peer::start_with(keyed("limited", &seeds, "notes/*"), mesh()).await.unwrap();
     let plain = Peer::start(keyed("plain", &seeds, "*")).await.unwrap();
-    let mut named = mesh();
-    named.cluster = Some("other".to_owned());
-    let named = Peer::start_with(keyed("named", &seeds, "*"), named).await.unwrap();
-    let outsiders = [plain, dialed, open, limited, named];
+    let outsiders = [plain, dialed, open, limited];
     converge(&outsiders, "x").await;
 
     let member = Peer::start_with(keyed("member", &seeds, "*"), mesh()).await.unwrap();

@@ -131,6 +131,36 @@ async fn a_backlog_is_sent_once_and_compressed_unless_either_side_objects() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_right_guess_is_smaller_only_in_the_document_that_has_the_secret() {
+    const SIZE: usize = 1_000;
+    let mut secret = vec![0; SIZE];
+    fastrand::Rng::with_seed(1).fill(&mut secret);
+    for is_backlog in [false, true] {
+        let (site, hub) = (start(|_| ()).await, start(|_| ()).await);
+        let write = async |name: &str, key: &'static str| {
+            let bytes = secret.clone();
+            (id(name), site.transact(&id(name), move |tx| tx.put(key, bytes)).await.unwrap().version)
+        };
+        let line = Line::between(&site, &hub, 256);
+        if !is_backlog {
+            sleep(Duration::from_secs(5)).await;
+        }
+        arrive(&hub, &[write("secret", "a").await]).await;
+        for (name, key, is_shared) in [("guess", "a", false), ("guess", "b", true), ("secret", "b", false)] {
+            sleep(Duration::from_secs(2)).await;
+            let before = line.bytes();
+            arrive(&hub, &[write(name, key).await]).await;
+            let bytes = line.bytes() - before;
+            assert_eq!(bytes < SIZE, is_shared, "{name}/{key}: {bytes} bytes");
+        }
+        let before = line.bytes();
+        site.set_presence(&id("guess"), Some(secret.clone())).await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        assert!(line.bytes() - before > SIZE, "presence is new, however old its document is");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_large_value_crosses_a_very_narrow_line() {
     let site = start(|_| ()).await;
     let hub = start(|_| ()).await;

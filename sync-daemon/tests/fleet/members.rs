@@ -263,3 +263,19 @@ async fn a_name_is_reused_across_members_and_an_edge_cannot_delete_an_unrelated_
     a.copy_to_reused_name(&id("notes/b")).await.unwrap();
     has(&edge, "notes/b", json!({"kept": 1})).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_one_member_adopts_holds_for_the_links_of_the_others() {
+    let Some(fleet) = Fleet::start() else { return };
+    let (a, b) = tokio::join!(fleet.member("a"), fleet.member("b"));
+    let edge = Peer::start(daemon("edge", &[format!("ws://{}", address(&b))])).await.unwrap();
+    put_durably(&b, "notes/early", "n", 1).await;
+    has(&edge, "notes/early", json!({"n": 1})).await;
+
+    let mut options = sync_daemon::PeerOptions::default();
+    options.cluster = Some("production".to_owned());
+    let named = Peer::start_with(daemon("named", &[format!("ws://{}", address(&a))]), options).await.unwrap();
+    named.transact(&id("notes/late"), |tx| tx.put("n", 2)).await.unwrap().into_value();
+    has(&edge, "notes/late", json!({"n": 2})).await;
+    assert_eq!(edge.status().await.unwrap().cluster.as_deref(), Some("production"));
+}

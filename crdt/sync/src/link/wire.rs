@@ -13,6 +13,7 @@ use crdt_core::{Delta, ReplicaId, VersionVector};
 
 use crate::frame::{Entry, Frame};
 use crate::link::Fault;
+use crate::link::parts::{Class, Staged};
 use crate::link::receipts::Receipts;
 use crate::{DocId, Kind, Lane, MAX_FRAME_ENTRIES, MAX_MESSAGE, Traffic};
 
@@ -36,7 +37,9 @@ pub(crate) struct Wire {
     their_docs: Vec<(DocId, Kind)>,
     their_replicas: Vec<ReplicaId>,
     /// Encoded frames that go into the next message before anything else.
-    staged: VecDeque<Vec<u8>>,
+    staged: VecDeque<Staged>,
+    /// The document whose index was last asked for, until its frame is staged.
+    indexed: Option<DocId>,
     traffic: Traffic,
     receipts: Receipts,
 }
@@ -50,7 +53,8 @@ impl Wire {
         self.receipts.count_sent(frame);
         let bytes = frame.to_bytes();
         let size = bytes.len();
-        self.staged.push_back(bytes);
+        let doc = self.indexed.take_if(|_| frame.doc().is_some());
+        self.staged.push_back(Staged { bytes, doc, class: Class::of(frame) });
         size
     }
 
@@ -69,16 +73,14 @@ impl Wire {
         !self.staged.is_empty()
     }
 
-    /// Moves staged frames into a message. Returns `false` if not all of them fit.
-    pub(crate) fn drain_into(&mut self, message: &mut Vec<u8>) -> bool {
-        while let Some(frame) = self.staged.front() {
-            if !message.is_empty() && message.len() + frame.len() > MAX_MESSAGE {
-                return false;
-            }
-            message.extend_from_slice(frame);
-            self.staged.pop_front();
+    /// Moves staged frames into a message, and reports each with its end. Returns `false` if not all of them fit.
+    pub(crate) fn drain_into(&mut self, message: &mut Vec<u8>, mut added: impl FnMut(Staged, usize)) -> bool {
+        let fits = |frame: &Staged, len| len == 0 || len + frame.bytes.len() <= MAX_MESSAGE;
+        while let Some(frame) = self.staged.pop_front_if(|frame| fits(frame, message.len())) {
+            message.extend_from_slice(&frame.bytes);
+            added(frame, message.len());
         }
-        true
+        self.staged.is_empty()
     }
 
     /// Whether the next frame might not fit into our dictionary. A frame needs at most one document, the
@@ -107,6 +109,7 @@ impl Wire {
 
     /// The index of a document in our dictionary. A new entry is defined first.
     pub(crate) fn doc_index(&mut self, doc: &DocId, kind: Kind) -> Result<u64, Fault> {
+        self.indexed = Some(doc.clone());
         if let Some((index, _)) = self.our_docs.get(doc).filter(|(_, defined)| *defined == kind) {
             return Ok(*index);
         }
@@ -265,5 +268,6 @@ impl Wire {
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self) {
         self.traffic = Traffic::default();
+        self.indexed = None;
     }
 }

@@ -44,7 +44,7 @@ impl Side {
 
     fn send(&self, lane: usize, haste: Haste) {
         assert!(self.wire.has_room(lane));
-        self.wire.send(lane, &[7; 20], Pace::Anything, haste, &mut Vec::new());
+        self.wire.send(lane, &[7; 20], &[], Pace::Anything, haste, &mut Vec::new());
     }
 }
 

@@ -31,7 +31,7 @@ async fn a_lane_is_woken_when_the_reader_flushes_the_send_buffer() {
     let mut pipe = Pipe::new(Box::new(read), Arc::clone(&wire));
     let (commands, mut inputs) = mpsc::channel(8);
     let lanes = Lanes::new(vec![commands]);
-    wire.send(0, &[7; 100], Pace::Anything, Haste::Prompt, &mut Vec::new());
+    wire.send(0, &[7; 100], &[], Pace::Anything, Haste::Prompt, &mut Vec::new());
     assert!(!wire.has_room(0), "the socket takes 64 bytes");
     let mut flushing = std::pin::pin!(flush(&wire, LinkId(1), &lanes));
     assert!(flushing.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
@@ -250,7 +250,7 @@ async fn a_very_slow_reader_is_disconnected() {
     let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
     let (commands, mut inputs) = mpsc::channel(8);
     assert!(wire.mark_identified());
-    wire.send(0, &[7; 100_000], Pace::Anything, Haste::Prompt, &mut Vec::new());
+    wire.send(0, &[7; 100_000], &[], Pace::Anything, Haste::Prompt, &mut Vec::new());
     tokio::spawn(serve(ws, true, None, Lanes::new(vec![commands])));
     assert!(matches!(inputs.recv().await, Some(Command::LinkUp { .. })));
     let reads = async {

@@ -35,6 +35,7 @@ use crate::lane::suspects::Suspects;
 use crate::lane::{self, Lanes};
 use crate::members::{self, Members};
 use crate::metrics::Metrics;
+use crate::net::cluster::Cluster;
 use crate::net::greeting::Greeting;
 use crate::net::tls::Authorities;
 use crate::peers::{Connector, Handshake, Holders, Initial, Peers, Rotation};
@@ -67,7 +68,7 @@ pub struct Settings {
     pub failover: bool,
     /// Learns the addresses of other daemons from `peers`, and keeps a few links among them.
     pub mesh: bool,
-    /// Peers with different cluster names refuse each other. With `None`, this one links to any.
+    /// Peers with different cluster names refuse each other. With `None`, a daemon keeps its stored name, or adopts a peer's.
     pub cluster: Option<String>,
     /// The most bytes per second on each link to a daemon, in each direction.
     pub bandwidth_limit: Option<u64>,
@@ -300,10 +301,6 @@ impl Launch {
             let tasks = Tasks::new(supervisor.clone(), backend.close_after(running));
 
             let sockets = Sockets::default();
-            let greeting = match settings.role {
-                Role::Daemon => greeting.of_daemon(node_config.id, shared.is_some()),
-                _ => greeting,
-            };
             let members = Members::new(members::Setup {
                 config: &node_config,
                 store: &store,
@@ -311,6 +308,15 @@ impl Launch {
                 is_mesh: settings.mesh,
                 cluster: greeting.cluster(),
             });
+            let greeting = match settings.role {
+                Role::Daemon => {
+                    let cluster =
+                        Arc::new(Cluster::open(greeting.cluster(), storage.as_ref(), shared.is_some()).await);
+                    tasks.spawn(Arc::clone(&cluster).follow_fleet());
+                    greeting.of_daemon(node_config.id, shared.is_some()).in_cluster(cluster)
+                }
+                _ => greeting,
+            };
             let streams = Streams::new(greeting.clone(), lanes.downgrade(), sockets.clone());
             let holders = verifier.clone().filter(|_| settings.role == Role::Daemon);
             let holders = holders.map(|verifier| Holders::new(verifier, storage.as_ref()));

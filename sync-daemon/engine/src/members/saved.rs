@@ -30,6 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Scope {
     pub(super) is_mesh: bool,
+    /// Only a configured name, since one that is adopted or stored keeps a daemon with its members.
     pub(super) cluster: Option<String>,
 }
 
@@ -102,7 +103,9 @@ impl Saved {
         };
         // A daemon that has left its mesh, or has joined another cluster, must not dial the old members. It would also
         // miss for ever those that were never linked to it.
-        if scope.is_some_and(|scope| scope.is_mesh && scope != self.scope) {
+        let Scope { is_mesh, cluster } = &self.scope;
+        if scope.is_some_and(|old| old.is_mesh && (!is_mesh || cluster.is_some() && old.cluster != *cluster))
+        {
             loaded.offers.clear();
             loaded.links.clear();
             loaded.rows.retain(|row| row.is_neighbour && !row.member.daemon.describes_itself());

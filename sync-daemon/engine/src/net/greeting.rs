@@ -3,6 +3,7 @@
 //! A bare `Node` sends none of these headers, and a proxy may strip them. Such a link still carries documents, but has no
 //! [channel](crate::neighbours).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::ReplicaId;
@@ -11,6 +12,7 @@ use sync_daemon_store::error::StartError;
 use sync_daemon_store::platform;
 use thiserror::Error;
 
+use super::cluster::{Cluster, Name};
 use super::size::MIN_RATE;
 
 const DAEMON: &str = "sync-daemon-id";
@@ -31,11 +33,13 @@ const MAX_KEEPALIVE: u64 = 3600;
 const MAX_CLUSTER_NAME: usize = 64;
 
 /// The default says nothing.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Greeting {
     /// The replica id of a daemon.
     daemon: Option<String>,
     cluster: Option<String>,
+    /// Where a daemon gets a name while it runs. A greeting for one link has the name of that moment in `cluster`.
+    membership: Option<Arc<Cluster>>,
     /// In bytes per second, for each direction.
     limit: Option<u64>,
     compresses: bool,
@@ -59,6 +63,17 @@ pub struct Terms {
     /// What the other side has said about itself.
     pub(crate) release: Option<String>,
     pub(crate) in_fleet: bool,
+    /// If this daemon had no cluster's name yet: where it will be, and the one that the other daemon has given.
+    unnamed: Option<(Name, Option<String>)>,
+}
+
+impl Terms {
+    /// Whether this daemon has since got a name that the other one does not know of. It must then send nothing more.
+    pub(crate) fn are_outdated(&self) -> bool {
+        self.unnamed
+            .as_ref()
+            .is_some_and(|(own, theirs)| own.get().is_some_and(|own| Some(own) != theirs.as_ref()))
+    }
 }
 
 /// Why two peers do not link.
@@ -78,6 +93,9 @@ pub enum Conflict {
     /// The other daemon is from before release 0.6.0. The operators of both daemons read this message.
     #[error("the older of the two daemons needs release 0.6.0 or a later one; upgrade it")]
     TooOld,
+    /// The daemon would forget which cluster its documents are from.
+    #[error("the daemon without a cluster cannot store the name of the other's: {0}")]
+    Unstored(String),
 }
 
 /// Returns a cluster's name in lower case.
@@ -123,9 +141,13 @@ impl Greeting {
         Greeting { daemon: Some(id.to_string()), has_channel: true, release, in_fleet, ..self }
     }
 
-    /// Replaces the bandwidth limit, if one is given.
+    pub(crate) fn in_cluster(self, cluster: Arc<Cluster>) -> Self {
+        Greeting { membership: Some(cluster), ..self }
+    }
+
+    /// The greeting for one link. Replaces the bandwidth limit, if one is given.
     pub(crate) fn with_limit(&self, limit: Option<u64>) -> Self {
-        Greeting { limit: limit.or(self.limit), ..self.clone() }
+        Greeting { limit: limit.or(self.limit), cluster: self.cluster().map(str::to_owned), ..self.clone() }
     }
 
     /// Parses the other side's headers. Missing and invalid ones count as not set.
@@ -141,6 +163,7 @@ impl Greeting {
             keepalive: keepalive.map(|seconds| seconds.clamp(MIN_KEEPALIVE, MAX_KEEPALIVE)),
             release: text(RELEASE_HEADER).filter(|release| release.len() <= MAX_RELEASE).map(str::to_owned),
             in_fleet: headers.contains_key(FLEET),
+            membership: None,
         }
     }
 
@@ -160,13 +183,13 @@ impl Greeting {
         }
         let limit = self.limit.map(|limit| limit.to_string());
         let texts = [
-            (DAEMON, &self.daemon),
-            (CLUSTER, &self.cluster),
-            (LIMIT, &limit),
-            (RELEASE_HEADER, &self.release),
+            (DAEMON, self.daemon.as_deref()),
+            (CLUSTER, self.cluster()),
+            (LIMIT, limit.as_deref()),
+            (RELEASE_HEADER, self.release.as_deref()),
         ];
         for (name, text) in texts {
-            if let Some(value) = text.as_ref().and_then(|text| HeaderValue::try_from(text).ok()) {
+            if let Some(value) = text.and_then(|text| HeaderValue::try_from(text).ok()) {
                 headers.insert(name, value);
             }
         }
@@ -175,7 +198,7 @@ impl Greeting {
     /// What this peer says to one that has dialed it. Its bandwidth limit is for daemons, not for clients.
     pub fn answer_to(&self, dialer: &Greeting) -> Greeting {
         let answer = match (&dialer.daemon, &dialer.cluster) {
-            (Some(_), _) => self.clone(),
+            (Some(_), _) => self.with_limit(None),
             (None, Some(_)) => Greeting { limit: None, ..self.refusal() },
             (None, None) => Greeting::default(),
         };
@@ -192,9 +215,24 @@ impl Greeting {
         Some(format!("{:016x}", platform::store_of(self.daemon.as_ref()?.parse().ok()?)))
     }
 
-    /// The cluster's name; `None` for a peer that links to any.
+    /// The cluster's name; `None` for a peer that has none so far.
     pub fn cluster(&self) -> Option<&str> {
-        self.cluster.as_deref()
+        self.cluster.as_ref().or_else(|| self.membership.as_ref()?.name().get()).map(String::as_str)
+    }
+
+    /// Like [`cluster`](Self::cluster), but also knows a name that another daemon of the fleet has just adopted.
+    pub async fn stored_cluster(&self) -> Option<&str> {
+        self.membership.as_ref()?.refresh().await;
+        self.cluster()
+    }
+
+    /// Must precede each link. A daemon without a cluster joins that of the other side, if it `is_daemon` by its rights.
+    pub async fn join(&self, other: &Greeting, is_daemon: bool) -> Result<(), Conflict> {
+        if let Some(cluster) = self.membership.as_ref().filter(|_| is_daemon && other.daemon.is_some()) {
+            cluster.adopt(other.cluster()).await.map_err(|error| Conflict::Unstored(error.to_string()))?;
+        }
+        // Another peer may have been first.
+        self.check_cluster(other.cluster())
     }
 
     /// Fails if `other` comes from this very daemon, or from another cluster.
@@ -220,7 +258,7 @@ impl Greeting {
         self.check_release(other)
     }
 
-    /// A peer without a cluster links to any other, so that a running mesh can be named one daemon at a time.
+    /// A peer without a cluster conflicts with no other, because it is an app or will [join](Self::join) that one.
     pub fn check_cluster(&self, theirs: Option<&str>) -> Result<(), Conflict> {
         match self.cluster().zip(theirs) {
             Some((own, theirs)) if own != theirs => {
@@ -233,7 +271,9 @@ impl Greeting {
     /// The terms of a link to the peer that has sent `other`.
     pub fn terms_with(&self, other: &Greeting) -> Terms {
         let limit = self.limit.into_iter().chain(other.limit).min();
+        let unnamed = self.membership.as_ref().filter(|_| self.cluster.is_none() && other.daemon.is_some());
         Terms {
+            unnamed: unnamed.map(|cluster| (Arc::clone(cluster.name()), other.cluster.clone())),
             limit,
             compresses: self.compresses && other.compresses,
             has_channel: self.has_channel && other.has_channel,

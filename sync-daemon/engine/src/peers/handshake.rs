@@ -89,8 +89,10 @@ impl Handshake {
             Expected::Configured => self.connect_configured(target, headers).await?,
             Expected::Member(member) => self.connect_member(target, headers, member).await?,
         };
+        let theirs = Greeting::read(&answer);
+        self.greeting.join(&theirs, true).await.map_err(|conflict| refused(&conflict.to_string()))?;
         ws.get_mut().grant(granted);
-        ws.get_ref().wire().agree(own.terms_with(&Greeting::read(&answer)));
+        ws.get_ref().wire().agree(own.terms_with(&theirs));
         Ok(ws)
     }
 

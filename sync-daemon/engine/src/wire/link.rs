@@ -4,6 +4,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::sync::PeerInfo;
+use crdt::sync::internal::{Part, Subject};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
@@ -89,6 +90,11 @@ impl Wire {
         self.deflater.get().is_some()
     }
 
+    /// Whether the messages of lanes are compressed now, and so must come with their parts.
+    pub(crate) fn needs_parts(&self) -> bool {
+        self.compresses() && self.is_slow()
+    }
+
     /// The round trip of the line without this side's own load; zero until it has been measured.
     pub fn round_trip(&self) -> Duration {
         self.throttle.round_trip()
@@ -104,11 +110,20 @@ impl Wire {
         out.busy & bit == 0
     }
 
-    /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
-    pub(crate) fn send(&self, lane: usize, message: &[u8], pace: Pace, haste: Haste, scratch: &mut Vec<u8>) {
+    /// Sends frames of a lane for which there is room. Without `parts`, they are not compressed. `scratch` is a buffer
+    /// that callers reuse.
+    pub(crate) fn send(
+        &self,
+        lane: usize,
+        message: &[u8],
+        parts: &[Part],
+        pace: Pace,
+        haste: Haste,
+        scratch: &mut Vec<u8>,
+    ) {
         let is_routine = haste == Haste::Routine && self.has_channel();
         let gathering = self.gathering_time().or(is_routine.then_some(LANES_WITHIN));
-        self.write(message, lane as u8, pace, true, gathering, scratch);
+        self.write(message, lane as u8, pace, parts, gathering, scratch);
         let mut out = self.out();
         // A routine message must not make the lane's next edit wait. That one ends the gathering instead.
         let is_only_gathered = is_routine && out.gathers_until.is_some();
@@ -161,7 +176,10 @@ impl Wire {
             let size = fragment_bytes.clamp(MIN_PART_BYTES, MAX_PART_BYTES);
             let (part, after) = rest.split_at(size.min(rest.len()));
             let last = if after.is_empty() { LAST_PART } else { MORE_PARTS };
-            self.write(part, last, pace, !is_secret, self.gathering_time(), &mut scratch);
+            // The table of members crosses a link before its speed is known, and shrinks to a quarter.
+            let compresses = !is_secret && (part.len() >= MIN_PART_BYTES || self.is_slow());
+            let whole = compresses.then_some(Part { end: part.len(), subject: Subject::Shell, age: 0 });
+            self.write(part, last, pace, whole.as_slice(), self.gathering_time(), &mut scratch);
             rest = after;
         }
     }
@@ -172,22 +190,23 @@ impl Wire {
         message: &[u8],
         last: u8,
         pace: Pace,
-        may_compress: bool,
+        parts: &[Part],
         gathering: Option<Duration>,
         scratch: &mut Vec<u8>,
     ) {
         if self.has_expired() {
             return self.close(CloseCode::Policy, Refusal::expired(&self.granted).reason());
         }
+        if self.terms().is_some_and(Terms::are_outdated) {
+            // The next handshake passes the name on, before any document of the cluster follows.
+            return self.close(CloseCode::Again, "this daemon has joined a cluster");
+        }
         self.meter.sent(1, message);
         scratch.clear();
-        // The table of members crosses a link before its speed is known, and shrinks to a quarter.
-        let is_long_text = last >= LAST_PART && message.len() >= MIN_PART_BYTES;
-        let is_worth_compressing = is_long_text || !self.throttle.is_fast();
         // This lock lasts until the message is written, because the peer must inflate in the same order.
         let mut deflater = self.deflater();
         let compressed = match &mut deflater {
-            Some(deflater) if may_compress && is_worth_compressing => deflater.deflate(message, last),
+            Some(deflater) if !parts.is_empty() => deflater.deflate(message, last, parts),
             _ => Ok(None),
         };
         match compressed {

@@ -40,8 +40,9 @@ struct Transfer {
 }
 
 async fn get(request: Request) -> Response {
-    let Services { documents, versions, authenticator, instruments, .. } = request.services();
-    let source = match Source::begin(documents, versions.clone(), authenticator.revocations().clone()).await {
+    let Services { documents, versions, authenticator, instruments, greeting, .. } = request.services();
+    let revocations = authenticator.revocations().clone();
+    let source = match Source::begin(documents, versions.clone(), revocations, greeting.clone()).await {
         Ok(source) => source,
         Err(reason) => return response::unavailable(reason),
     };

@@ -44,7 +44,8 @@ fn refuse(services: &Services, conflict: &Conflict) -> Response {
     response
 }
 
-/// Upgrades the connection to a link, unless it comes from a daemon that is too old. Answers 503 with `Retry-After` while too many clients are connecting.
+/// Upgrades the connection to a link, unless it comes from a daemon that is too old or of another cluster.
+/// Answers 503 with `Retry-After` while too many clients are connecting.
 pub(super) async fn connect(request: Request) -> Response {
     if !request.is_upgrade() {
         return response::upgrade_required();
@@ -54,6 +55,10 @@ pub(super) async fn connect(request: Request) -> Response {
     // This follows the check of the token, so that strangers cannot put themselves into the status.
     if let Err(conflict) = request.services().greeting.check_release(&theirs) {
         request.caller().refused_release(granted.subject().map(AsRef::as_ref), &conflict);
+        return refuse(request.services(), &conflict);
+    }
+    if let Err(conflict) = request.services().greeting.join(&theirs, granted.access().daemon).await {
+        request.caller().refused_cluster(&conflict);
         return refuse(request.services(), &conflict);
     }
     let ticket = match request.admission().admit().await {

@@ -7,6 +7,7 @@ use crdt::internal::sorted::SortedMap;
 use crdt::sync::Kind;
 use crdt::{Delta, ReplicaId};
 use ring::digest::{Context, SHA256};
+use sync_daemon_engine::net::greeting::cluster_name;
 use sync_daemon_store::storage::snapshot::{Arrival, Snapshot};
 use thiserror::Error;
 
@@ -117,6 +118,10 @@ impl<R: Read> Decoder<R> {
                 tag::HIGHEST_FENCE => match payload.try_into().map(u64::from_le_bytes) {
                     Ok(fence) if fence <= MAX_FENCE => Ok(Some(Record::HighestFence(fence))),
                     _ => Err(self.damaged("invalid fencing number")),
+                },
+                tag::CLUSTER => match cluster_name(&text()) {
+                    Ok(name) => Ok(Some(Record::Cluster(name))),
+                    Err(error) => Err(self.damaged(error.to_string())),
                 },
                 tag::ABORTED => Err(ReadError::Aborted(text())),
                 tag::END if payload == digest.finish().as_ref() => self.end().map(|()| None),

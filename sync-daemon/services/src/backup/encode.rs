@@ -30,6 +30,7 @@ impl Encoder {
             Record::Revocations(list) => self.frame(tag::REVOCATIONS, &list),
             Record::Version(archived) => self.frame(tag::VERSION, &version(archived)),
             Record::HighestFence(fence) => self.frame(tag::HIGHEST_FENCE, &fence.to_le_bytes()),
+            Record::Cluster(name) => self.frame(tag::CLUSTER, name.as_bytes()),
         }
     }
 

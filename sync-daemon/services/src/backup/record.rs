@@ -21,6 +21,7 @@ pub(super) mod tag {
     /// A program that does not know versions skips these, and still restores the documents.
     pub(crate) const VERSION: u8 = 128;
     pub(crate) const HIGHEST_FENCE: u8 = 129;
+    pub(crate) const CLUSTER: u8 = 130;
 }
 
 /// The first record of a backup.
@@ -49,4 +50,6 @@ pub(super) enum Record {
     Version(Archived),
     /// The highest fencing number of any lease.
     HighestFence(u64),
+    /// The name of the daemon's cluster.
+    Cluster(String),
 }

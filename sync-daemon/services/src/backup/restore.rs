@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use crdt::doc::AnyDoc;
 use crdt::sync::{Document, Kind};
 use crdt::{ReplicaId, Replicated, VersionVector};
+use sync_daemon_engine::net::cluster;
 use sync_daemon_store::embedded::import::{self, ImportError};
 use sync_daemon_store::embedded::verify::{self, Findings, VerifyError};
 use sync_daemon_store::lease::floor;
@@ -104,7 +105,7 @@ pub fn restore(
     import::create_store(dir, &[revocations::FILE], |store| {
         let add = |content| match content {
             Content::Document(snapshot) => store.add(snapshot).map_err(RestoreError::from),
-            Content::Version(writes) => store.add_side_records(&writes).map_err(RestoreError::from),
+            Content::Side(writes) => store.add_side_records(&writes).map_err(RestoreError::from),
         };
         let Contents { summary, revoked, highest_fence } = read(input, progress, add)?.accept(incomplete)?;
         store.add_side_records(&[floor::put(floor::after_restore(highest_fence))])?;
@@ -134,7 +135,8 @@ impl Contents {
 /// A checked part of a backup, for the store.
 enum Content {
     Document(Snapshot),
-    Version(Vec<SideWrite>),
+    /// A version, or the cluster's name.
+    Side(Vec<SideWrite>),
 }
 
 /// Passes each document and version to `visit`.
@@ -156,10 +158,11 @@ fn read<E: From<ReadError>>(
             Record::Missing(report) => summary.missing.push(report),
             Record::Revocations(list) => revoked = list,
             Record::HighestFence(fence) => highest_fence = fence,
+            Record::Cluster(name) => visit(Content::Side(vec![cluster::record(name)]))?,
             Record::Version(archived) => match snapshots.unpack(archived) {
                 Ok(writes) => {
                     summary.versions += 1;
-                    visit(Content::Version(writes))?;
+                    visit(Content::Side(writes))?;
                 }
                 Err(fault) => summary.missing.push(fault),
             },

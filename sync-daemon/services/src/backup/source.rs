@@ -21,6 +21,7 @@ use crdt::sync::DocId;
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::documents::Documents;
 use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::net::greeting::Greeting;
 use sync_daemon_store::embedded::Store;
 use sync_daemon_store::embedded::export::Arrivals;
 use sync_daemon_store::error::PeerError;
@@ -73,6 +74,7 @@ pub struct Source {
     documents: Documents,
     saved_versions: Versions,
     revocations: Revocations,
+    greeting: Greeting,
     encoder: Encoder,
     /// The remaining documents that the tables lacked, in whole or in part, when the backup began.
     recent: VecDeque<(DocId, Location)>,
@@ -92,6 +94,7 @@ impl Source {
         documents: &Documents,
         saved_versions: Versions,
         revocations: Revocations,
+        greeting: Greeting,
     ) -> BoxFuture<'_, Result<Source, Failure>> {
         Box::pin(async move {
             let (recent, stored) = match documents.store().shared() {
@@ -109,6 +112,7 @@ impl Source {
                 documents: documents.clone(),
                 saved_versions,
                 revocations,
+                greeting,
                 encoder: Encoder::new(&header),
                 recent: recent.into(),
                 after: String::new(),
@@ -167,6 +171,9 @@ impl Source {
             records.extend(self.report(documents.store().quarantined()));
             if self.is_finished {
                 records.extend(last_records(&documents, &self.revocations).await?);
+                records.extend(
+                    self.greeting.stored_cluster().await.map(|name| Record::Cluster(name.to_owned())),
+                );
             }
             self.encode(records).await
         })

@@ -33,6 +33,8 @@ pub enum Space {
     Rights = 13,
     /// What a daemon needs to delete prefixes: how far others have confirmed its edits, and when each folder was last written.
     Prefixes = 14,
+    /// The name of the daemon's cluster.
+    Cluster = 15,
 }
 
 impl Space {

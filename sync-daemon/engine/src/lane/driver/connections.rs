@@ -176,13 +176,12 @@ impl Connections {
             let (pace, fragment_bytes) = wire.throttle().pace();
             node.set_fragment_size(link, fragment_bytes);
             let message = match pace {
-                Pace::Anything => node.poll_transmit(now, link),
-                Pace::Urgent => node.poll_transmit_urgent(now, link),
                 Pace::Nothing => None,
+                _ => node.poll_transmit_parts(now, link, pace == Pace::Urgent, wire.needs_parts()),
             };
-            if let Some(message) = &message {
+            if let Some((message, parts)) = &message {
                 before_sending(node, link);
-                wire.send(self.lane, message, pace, haste, &mut self.scratch);
+                wire.send(self.lane, message, parts, pace, haste, &mut self.scratch);
             }
             // If more is pending, the link gets another turn after the others, when its socket is writable again, or
             // when its window and its bandwidth limit allow it.
@@ -198,10 +197,10 @@ impl Connections {
 
     /// Sends the next message of a link at once, even if its socket is busy.
     pub(super) fn transmit_now(&mut self, now: Millis, node: &mut Node, link: LinkId) {
-        if let Some(connection) = self.all.get(&link)
-            && let Some(message) = node.poll_transmit(now, link)
+        if let Some(Connection { wire, .. }) = self.all.get(&link)
+            && let Some((message, parts)) = node.poll_transmit_parts(now, link, false, wire.needs_parts())
         {
-            connection.wire.send(self.lane, &message, Pace::Urgent, Haste::Prompt, &mut self.scratch);
+            wire.send(self.lane, &message, &parts, Pace::Urgent, Haste::Prompt, &mut self.scratch);
         }
     }
 

@@ -39,7 +39,7 @@ pub fn restore_to_database(
             Content::Document(snapshot) => {
                 runtime.block_on(database.add(snapshot)).map_err(RestoreError::from)
             }
-            Content::Version(writes) => {
+            Content::Side(writes) => {
                 runtime.block_on(database.add_side_records(writes)).map_err(RestoreError::from)
             }
         };
