@@ -162,7 +162,7 @@ async function useRustClients(t, shell, daemon) {
 
 test('every file of a daemon, of each client and of each command is private', async t => {
   const shell = new Shell(t)
-  await shell.run("access-token --keys keys --admin --write '*' --sub ada > token")
+  await shell.run("access-token --keys keys --admin --write '*' --sub ada > token", 'public-key --keys new-keys')
   const guarded = await start(t, '--keys', join(shell.home, 'keys'), '--jwks', await serveKeySet(t), '--subject-quota', '* documents=100')
   const [home, laptop] = await Promise.all(['home', 'laptop'].map(name => start(t, '--name', name, '--pair-listen', '127.0.0.1:0')))
   const member = await start(t, '--mesh', '--cluster', 'modes')
