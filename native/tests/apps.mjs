@@ -58,9 +58,9 @@ export function spawnApp(t, language, env = {}) {
 }
 
 /** An app that has started its client and opened the board. */
-export async function startApp(t, language, { directory = newDirectory(t), server = null, tokenFile = null, authority = null, env } = {}) {
+export async function startApp(t, language, { directory = newDirectory(t), server = null, tokenFile = null, authority = null, user = null, env } = {}) {
   const app = spawnApp(t, language, env)
-  await app.start(directory, server, tokenFile, authority)
+  await app.start(directory, server, tokenFile, authority, user)
   await app.open(NAME)
   return app
 }

@@ -368,7 +368,7 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     await app.close()
     await fails(app.setTitle('too late'), 'closed')
     await fails(app.open('boards/b'), 'closed')
-    await fails(spawnApp(t, language).start(newDirectory(t), 'ftp://no', null, null), 'invalid', /ftp:/)
+    await fails(spawnApp(t, language).start(newDirectory(t), 'ftp://no', null, null, null), 'invalid', /ftp:/)
   })
 
   test('a stream\'s loop and an update\'s closure can read, edit and close', async t => {
@@ -466,6 +466,35 @@ for (const language of LANGUAGES) describe(language, { concurrency: 2 }, () => {
     assert.deepEqual(await app.clientStatus(), { isConnected: true, unsentEdits: 0, error: null })
     await app.setTitle('not allowed')
     await fails(app.subscribe('boards/'), 'refused', /may not write/)
+  })
+
+  test("a user neither sees nor sends another's edits, and a log-out asks before it drops some", async t => {
+    const { daemon, sign } = await daemonWithKeys(t)
+    const [directory, tokenFile] = [newDirectory(t), join(newDirectory(t), 'token')]
+    const signIn = user => {
+      writeFileSync(tokenFile, sign({ sub: user, write: ['*'] }))
+      return startApp(t, language, { directory, server: daemon.url, tokenFile, user })
+    }
+    const offline = await startApp(t, language, { directory, user: 'ada' })
+    await offline.setTitle('by Ada')
+    await fails(offline.logOut(false), 'busy', /boards\/a/)
+    await offline.close()
+    await fails(spawnApp(t, language).start(directory, null, null, null, null), 'invalid', /as `user`/)
+
+    const bob = await signIn('bob')
+    await bob.waitSynced()
+    assert.equal((await bob.get()).title, '')
+    await bob.suspend()
+    await bob.setTitle('by Bob')
+    await bob.logOut(true)
+    await fails(bob.get(), 'closed')
+
+    const ada = await signIn('ada')
+    await ada.waitSynced()
+    assert.equal((await ada.get()).title, 'by Ada')
+    await ada.logOut(false)
+    const returned = await startApp(t, language, { directory, user: 'ada' })
+    assert.equal((await returned.get()).title, '')
   })
 
   test('a second client on a directory is refused, in the same process and in another', async t => {

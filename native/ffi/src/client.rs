@@ -6,7 +6,7 @@ use std::time::Duration;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Interest};
 use serde_json::json;
-use sync_daemon_client::{AccessToken, Client, ClientConfig, DocQuery, DroppedCopy, Phase};
+use sync_daemon_client::{AccessToken, Client, ClientConfig, DocQuery, DroppedCopy, Phase, UserError};
 
 use crate::closable::Closable;
 use crate::content::Content;
@@ -37,6 +37,8 @@ pub struct RawOptions {
     pub token: Option<String>,
     /// Further certificates to trust, in PEM format.
     pub authority: Option<Vec<u8>>,
+    /// Whose local data this is. By default, it is the `sub` claim of the token.
+    pub user: Option<String>,
 }
 
 /// A running client.
@@ -64,6 +66,7 @@ pub async fn start_raw_client(options: RawOptions) -> Result<Arc<RawClient>> {
     config.daemons = Vec::from_iter(options.server);
     config.data_dir = Some(options.directory.into());
     config.credentials.access_token = options.token.as_deref().map(access_token);
+    config.user = options.user;
     config.cache_bytes = CACHE_BYTES;
     config.authority_pem = options.authority;
 
@@ -218,11 +221,15 @@ impl RawClient {
         stoppable(stop, wait).await
     }
 
-    /// Sets the access token, and connects with it at once.
+    /// Sets the access token, and connects with it at once. Another user's token closes the client instead.
     pub fn set_token(&self, token: String) -> Result<()> {
         let running = self.running.get()?;
+        let result = running.client.set_access_token(Some(access_token(&token)));
+        if matches!(result, Err(UserError::Other)) {
+            self.closing.stop();
+        }
+        result?;
         running.tokens.note_token();
-        running.client.set_access_token(Some(access_token(&token)));
         Ok(())
     }
 
@@ -257,6 +264,14 @@ impl RawClient {
         let client = self.client()?;
         self.closing.stop();
         whole(async move { Ok(client.shutdown().await?) }).await
+    }
+
+    /// Closes the client, and removes its user's data. It fails with `Busy` if that would lose changes, unless it is forced.
+    pub async fn log_out(&self, force: bool) -> Result<()> {
+        let client = self.client()?;
+        let log_out =
+            async move { Ok(if force { client.force_log_out().await } else { client.log_out().await }?) };
+        whole(log_out).await.inspect(|()| self.closing.stop())
     }
 }
 

@@ -5,7 +5,9 @@ use std::fmt::{Display, Write};
 
 use crdt::doc::{MoveError, ValueError, ValueErrorKind};
 use crdt::sync::{BadDocId, ForgetError, OpenError};
-use sync_daemon_client::{AttachmentError, DroppedEdits, HandleError, PeerError, StartError};
+use sync_daemon_client::{
+    AttachmentError, DroppedEdits, HandleError, LogOutError, PeerError, StartError, UserError,
+};
 
 pub(crate) type Result<T> = std::result::Result<T, RawError>;
 
@@ -33,7 +35,7 @@ pub enum RawErrorKind {
     Deleted,
     /// The document exists already.
     Exists,
-    /// Something else is using the directory or the document.
+    /// Something else is using the directory or the document, or the call would lose edits.
     Busy,
     /// The daemon does not take the edits.
     Refused,
@@ -133,6 +135,27 @@ impl From<StartError> for RawError {
             _ => Invalid,
         };
         kind.caused_by(&error)
+    }
+}
+
+impl From<UserError> for RawError {
+    fn from(error: UserError) -> Self {
+        let kind = match &error {
+            UserError::DataDir { .. } => Storage,
+            UserError::Ended => Closed,
+            _ => Invalid,
+        };
+        kind.caused_by(&error)
+    }
+}
+
+impl From<LogOutError> for RawError {
+    fn from(error: LogOutError) -> Self {
+        match error {
+            LogOutError::Peer(error) => error.into(),
+            LogOutError::User(error) => error.into(),
+            unsent => Busy.because(unsent),
+        }
     }
 }
 

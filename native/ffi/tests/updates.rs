@@ -167,6 +167,7 @@ impl World {
             name: "app".into(),
             token: None,
             authority: None,
+            user: None,
         };
         let app = start_raw_client(options).await.unwrap();
         World { _directory: directory, _daemon: daemon, app, colleague }

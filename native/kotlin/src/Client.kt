@@ -80,7 +80,7 @@ public class Client private constructor(private val raw: RawClient) {
     /** Connects at once. Call it after [suspend], and whenever the device has woken up or changed its network. */
     public fun resume(): Unit = translated { raw.resumeClient() }
 
-    /** Sets the access token, and connects with it at once. */
+    /** Sets the access token, and connects with it at once. Another user's throws [SyncException.Invalid], and stops the client. */
     public fun setToken(token: String): Unit = translated { raw.setToken(token) }
 
     /**
@@ -93,6 +93,15 @@ public class Client private constructor(private val raw: RawClient) {
             scope.cancel()
             awaited { raw.shutDown() }
         }
+    }
+
+    /**
+     * Closes the client, and removes its user's data from this device. [close] keeps the data for the user's return.
+     * Throws [SyncException.Busy] and keeps running if no daemon has some of the changes. With [force], those are dropped.
+     */
+    public suspend fun logOut(force: Boolean = false) {
+        awaited { raw.logOut(force) }
+        close()
     }
 
     /** Runs a block with this client, and then closes the client. */
@@ -120,7 +129,7 @@ public class Client private constructor(private val raw: RawClient) {
                 // A timeout inside `fetch` is a `CancellationException` too, but only closing the client may end this loop.
                 currentCoroutineContext().ensureActive()
                 // The device may be offline. The next wait has a pause.
-                log.log(Level.WARNING, "the app could not fetch an access token", error)
+                log.log(Level.WARNING, "the app could not fetch an access token for its user", error)
             }
         }
     }
@@ -147,6 +156,8 @@ public class Client private constructor(private val raw: RawClient) {
          * Without a [server], documents stay on the device. [authority] has further certificates to trust, in PEM format. The
          * daemon lists the client under [name]. [fetchToken] is called at first unless there is a [token], and whenever the
          * daemon refuses the last token.
+         *
+         * [user] says whose local data this is. It is needed unless the app has no users, or [token] has a `sub` claim.
          */
         public suspend fun start(
             directory: File,
@@ -154,9 +165,10 @@ public class Client private constructor(private val raw: RawClient) {
             token: String? = null,
             authority: ByteArray? = null,
             name: String = "kotlin",
+            user: String? = null,
             fetchToken: (suspend () -> String)? = null,
         ): Client {
-            val options = RawOptions(directory.path, server, name, token, authority)
+            val options = RawOptions(directory.path, server, name, token, authority, user)
             // A cancelled start runs to its end and is then closed, so that the next start finds the directory free.
             val client = acquired(Client::close) { withContext(NonCancellable) { Client(startRawClient(options)) } }
             unclosed += client

@@ -14,7 +14,7 @@ public sealed class SyncException(message: String, cause: Throwable? = null) : R
     /** The document exists already. */
     public class Exists(message: String) : SyncException(message)
 
-    /** Something else is using the directory or the document. */
+    /** Something else is using the directory or the document, or the call would lose edits. */
     public class Busy(message: String) : SyncException(message)
 
     /** The daemon does not take the edits. They stay on this device. */

@@ -79,7 +79,7 @@ val lifetimeTests = listOf(
     Test("a timeout in the token's function does not end the requests") { folder ->
         val secondCall = CompletableDeferred<Int>()
         var calls = 0
-        val client = Client.start(folder) {
+        val client = Client.start(folder, user = "ada") {
             calls += 1
             if (calls == 1) withTimeout(1) { awaitCancellation() }
             secondCall.complete(calls)

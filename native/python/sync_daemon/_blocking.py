@@ -52,6 +52,8 @@ class Client:
     `token` is an access token, or a function that fetches one. The client calls it on another thread, at first and whenever the
     daemon refuses the last token. `authority` has further certificates to trust, in PEM format. The daemon lists the client under
     `name`. Raises `BusyError` if another client has the directory.
+
+    `user` says whose local data this is. It is needed unless the app has no users, or starts with a token that has a `sub` claim.
     """
 
     def __init__(
@@ -62,9 +64,10 @@ class Client:
         token: str | Callable[[], str] | None = None,
         authority: bytes | None = None,
         name: str = "python",
+        user: str | None = None,
     ) -> None:
         source = partial(on_daemon_thread, token) if callable(token) else token
-        self._async = block_on(AsyncClient(directory, server, token=source, authority=authority, name=name).start())
+        self._async = block_on(AsyncClient(directory, server, token=source, authority=authority, name=name, user=user).start())
 
     def __enter__(self) -> Self:
         return self
@@ -75,6 +78,13 @@ class Client:
     def close(self) -> None:
         """Saves all edits, ends all streams and frees the directory. A connected daemon gets five seconds to take the edits."""
         block_on(self._async.close())
+
+    def log_out(self, *, force: bool = False) -> None:
+        """Closes the client, and removes its user's data from this device. `close` keeps the data for the user's return.
+
+        Raises `BusyError` and keeps running if no daemon has some of the changes. With `force`, those are dropped.
+        """
+        block_on(self._async.log_out(force=force))
 
     def open(self, name: str, initial: T, shape: Shape = NO_RULES) -> Document[T]:
         """Opens a document as the type of `initial`, a dataclass or a dict, without waiting for the network.
@@ -136,5 +146,5 @@ class Client:
         self._async.resume()
 
     def set_token(self, token: str) -> None:
-        """Sets the access token, and connects with it at once."""
+        """Sets the access token, and connects with it at once. Another user's raises `InvalidError`, and stops the client."""
         self._async.set_token(token)

@@ -25,6 +25,8 @@ class AsyncClient:
 
     `token` is an access token, or a function that fetches one. The client calls it at first and whenever the daemon refuses the
     last token. `authority` has further certificates to trust, in PEM format. The daemon lists the client under `name`.
+
+    `user` says whose local data this is. It is needed unless the app has no users, or starts with a token that has a `sub` claim.
     """
 
     def __init__(
@@ -35,10 +37,11 @@ class AsyncClient:
         token: str | Callable[[], Awaitable[str]] | None = None,
         authority: bytes | None = None,
         name: str = "python",
+        user: str | None = None,
     ) -> None:
         first_token = None if callable(token) else token
         self._options = RawOptions(
-            directory=os.fspath(directory), server=server, name=name, token=first_token, authority=authority
+            directory=os.fspath(directory), server=server, name=name, token=first_token, authority=authority, user=user
         )
         self._fetch_token = token if callable(token) else None
         self._started: RawClient | None = None
@@ -72,6 +75,15 @@ class AsyncClient:
                 await self._started.shut_down()
         finally:
             open_clients.discard(self._started)
+
+    async def log_out(self, *, force: bool = False) -> None:
+        """Closes the client, and removes its user's data from this device. `close` keeps the data for the user's return.
+
+        Raises `BusyError` and keeps running if no daemon has some of the changes. With `force`, those are dropped.
+        """
+        with translated:
+            await self._raw.log_out(force)
+        await self.close()
 
     async def open(self, name: str, initial: T, shape: Shape = NO_RULES) -> AsyncDocument[T]:
         """Opens a document as the type of `initial`, a dataclass or a dict, without waiting for the network.
@@ -145,7 +157,7 @@ class AsyncClient:
             self._raw.resume_client()
 
     def set_token(self, token: str) -> None:
-        """Sets the access token, and connects with it at once."""
+        """Sets the access token, and connects with it at once. Another user's raises `InvalidError`, and stops the client."""
         with translated:
             self._raw.set_token(token)
 
@@ -172,4 +184,4 @@ class AsyncClient:
                 self.set_token(await fetch())
             except Exception:  # noqa: BLE001
                 # The device may be offline. The next wait has a pause.
-                log.warning("the app could not fetch an access token", exc_info=True)
+                log.warning("the app could not fetch an access token for its user", exc_info=True)

@@ -26,7 +26,7 @@ class ExistsError(SyncError):
 
 
 class BusyError(SyncError):
-    """Something else is using the directory or the document."""
+    """Something else is using the directory or the document, or the call would lose edits."""
 
 
 class RefusedError(SyncError):

@@ -109,12 +109,13 @@ class App:
 
     # The client.
 
-    async def start(self, directory, server, token_file, authority_file):
+    async def start(self, directory, server, token_file, authority_file, user):
         async def fetch_token():
             return Path(token_file).read_text()
 
         authority = Path(authority_file).read_bytes() if authority_file else None
-        self.client = await AsyncClient(directory, server, token=fetch_token if token_file else None, authority=authority).start()
+        token = fetch_token if token_file else None
+        self.client = await AsyncClient(directory, server, token=token, authority=authority, user=user).start()
 
     async def startSecond(self, directory):
         async with AsyncClient(directory):
@@ -122,6 +123,9 @@ class App:
 
     async def close(self):
         await self.client.close()
+
+    async def logOut(self, force):
+        await self.client.log_out(force=force)
 
     async def suspend(self):
         await self.client.suspend()

@@ -1,6 +1,7 @@
 """The client in a plain script: threads, timeouts, signals, forks and the end of the interpreter."""
 
 import asyncio
+import base64
 import os
 import signal
 import subprocess
@@ -58,9 +59,32 @@ def test_the_threads_of_a_web_server_share_a_client(tmp_path, server):
                 draft["count"] += 1
             hits.wait_synced(timeout=60)
 
-    with Client(tmp_path / "data", server, token=lambda: "any") as client, ThreadPoolExecutor(8) as pool:
+    with Client(tmp_path / "data", server, token=lambda: "any", user="web") as client, ThreadPoolExecutor(8) as pool:
         list(pool.map(request, range(40)))
         assert client.open("hits", {"count": 0}).get() == {"count": 40}
+
+
+def test_a_token_function_that_names_another_user_stops_the_client(tmp_path):
+    def token_of(user):
+        claims = base64.urlsafe_b64encode(f'{{"sub": "{user}"}}'.encode()).decode()
+        return f"e30.{claims}.c2ln"
+
+    has_changed = threading.Event()
+
+    def fetch_token():
+        has_changed.wait()
+        return token_of("bob")
+
+    Client(tmp_path, token=token_of("ada")).close()
+    with Client(tmp_path, token=fetch_token, user="ada") as client:
+        note = client.create("a", {"title": "Mine"}, {"title": ""})
+        values = note.values()
+        has_changed.set()
+        list(values)
+        with pytest.raises(ClosedError):
+            note.get()
+    with Client(tmp_path, user="ada") as client:
+        assert client.open("a", {"title": ""}).get() == {"title": "Mine"}
 
 
 def test_a_timeout_leaves_the_edit_and_the_stream(client):

@@ -12,7 +12,7 @@ from uuid import UUID
 import pytest
 from released.board import SHAPE, Board, Card, Order, Size
 
-from sync_daemon import Client
+from sync_daemon import BusyError, Client
 
 SAMPLE = Path(__file__).parent / "released"
 ORDER = Order(
@@ -73,6 +73,18 @@ def test_it_opens_offline(sample, unreachable):
         status = assert_whole(client).status
         assert (status.is_unsent, status.can_write) == (True, True)
         assert [(copy.name, copy.value) for copy in client.dropped_copies()] == [("notes/dropped", {"title": "Never sent"})]
+
+
+def test_it_belongs_to_the_first_user_who_opens_it(sample, unreachable):
+    with Client(sample / "device", unreachable, user="ada") as client:
+        assert_whole(client)
+    with Client(sample / "device", unreachable, user="bob") as client:
+        assert (client.list(), client.dropped_copies()) == ([], [])
+        client.log_out()
+    with Client(sample / "device", unreachable, user="ada") as client:
+        with pytest.raises(BusyError, match="boards/team, notes/dropped, notes/unsent"):
+            client.log_out()
+        assert_whole(client)
 
 
 def test_it_sends_what_was_unsent(sample, server):

@@ -21,6 +21,9 @@ pub struct ClientConfig {
     pub failover: bool,
     /// The documents to sync. [`subscribe`](crate::Documents::subscribe) adds more.
     pub interest: Interest,
+    /// Whose local data this is. By default, it is the `sub` claim of the token. Each user has a part of the data directory that no
+    /// other can open. Set this if tokens are opaque, or if the app starts before it has one. An app without users leaves it out.
+    pub user: Option<String>,
     /// The access token, and further certificates to trust.
     pub credentials: Credentials,
     /// Certificates to trust, in PEM format, for an app that has them as a resource and not as a file. Each is that of a private
@@ -46,6 +49,7 @@ impl ClientConfig {
             daemons: vec![daemon.to_owned()],
             failover: false,
             interest,
+            user: None,
             credentials: Credentials::default(),
             authority_pem: None,
             data_dir: None,
@@ -53,6 +57,14 @@ impl ClientConfig {
             cluster_size: None,
             dial_backoff_max: Settings::DIAL_BACKOFF_MAX,
         }
+    }
+
+    /// The tokens that daemons will get, also those in the query of an address.
+    pub(crate) fn tokens(&self) -> Vec<String> {
+        let parameters = self.daemons.iter().flat_map(|address| address.trim().split(['?', '&', '#']));
+        let in_addresses = parameters.filter_map(|it| it.strip_prefix("access_token=")).map(str::to_owned);
+        let all = self.credentials.access_token.iter().map(ToString::to_string).chain(in_addresses);
+        all.filter(|token| !token.is_empty()).collect()
     }
 
     pub(crate) fn into_settings(self) -> Settings {

@@ -1,8 +1,8 @@
-//! [`HandleError`]: why a call on an open document has failed.
+//! Why a call on an open document, or a log-out, has failed.
 
 use crdt::doc::ValueError;
 use sync_daemon_engine::lane::driver::DirectError;
-use sync_daemon_store::error::PeerError;
+use sync_daemon_store::error::{PeerError, UserError};
 
 /// Any error with which a closure aborts an update.
 pub type Abort = Box<dyn std::error::Error + Send + Sync>;
@@ -60,6 +60,26 @@ pub enum HandleError {
     /// A state cannot be a presence, for this reason. The earlier one stays.
     #[error("the presence cannot be set: {0}")]
     Presence(String),
+}
+
+/// Why [`Client::log_out`](crate::Client::log_out) has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum LogOutError {
+    /// These documents have changes that exist only on this device. Nothing was removed, and the client keeps running.
+    #[error("no daemon has the latest changes of {}; let them sync, or force the log-out to drop them", some_of(.0))]
+    Unsent(Vec<String>),
+    /// The client has stopped, or its store has failed. Nothing was removed.
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+    /// The data cannot be removed. The client has stopped.
+    #[error(transparent)]
+    User(#[from] UserError),
+}
+
+fn some_of(names: &[String]) -> String {
+    const MAX_NAMED: usize = 10;
+    names[..names.len().min(MAX_NAMED)].join(", ") + if names.len() > MAX_NAMED { " and others" } else { "" }
 }
 
 impl HandleError {

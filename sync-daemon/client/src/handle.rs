@@ -37,7 +37,9 @@ pub use self::listener::Listener;
 use self::undo::Recording;
 use crate::binding::{Binding, deleted};
 use crate::error::HandleError;
+use crate::local_data::LocalData;
 use crate::options::{Content, OpenOptions};
+use crate::view::View;
 
 /// An open document, from [`Client::open`](crate::Client::open). It keeps the client running.
 ///
@@ -78,6 +80,7 @@ pub(crate) type OnDrop<T> = Box<dyn FnOnce(Arc<Binding<T>>) + Send + Sync>;
 
 struct Shared<T> {
     engine: Arc<Engine>,
+    local: Arc<LocalData>,
     binding: Arc<Binding<T>>,
     follower: AbortHandle,
     on_drop: Option<OnDrop<T>>,
@@ -86,6 +89,7 @@ struct Shared<T> {
 impl<T: Content> Handle<T> {
     pub(crate) async fn open(
         engine: Arc<Engine>,
+        local: Arc<LocalData>,
         name: &DocId,
         options: OpenOptions<T>,
         on_drop: OnDrop<T>,
@@ -97,7 +101,7 @@ impl<T: Content> Handle<T> {
         binding.refresh().await?;
         binding.refresh_uploads().await?;
         let follower = documents.spawn(Arc::clone(&binding).keep_following());
-        Ok(Handle::of(Arc::new(Shared { engine, binding, follower, on_drop: Some(on_drop) })))
+        Ok(Handle::of(Arc::new(Shared { engine, local, binding, follower, on_drop: Some(on_drop) })))
     }
 
     fn of(shared: Arc<Shared<T>>) -> Self {
@@ -116,6 +120,11 @@ impl<T: Content> Handle<T> {
         &self.shared.binding
     }
 
+    /// A handle can be read after a shutdown, but not once its user has gone.
+    fn content(&self) -> Result<&View<T>, HandleError> {
+        if self.shared.local.has_ended() { Err(PeerError::Stopped.into()) } else { Ok(self.binding().view()) }
+    }
+
     /// The content, with every update that has returned. After a deletion, it is the last content.
     ///
     /// Any thread can call this. The first call after a change builds the whole `T`, and later ones share it. A field
@@ -125,7 +134,8 @@ impl<T: Content> Handle<T> {
     /// the indices in paths do not count them.
     ///
     /// # Errors
-    /// [`HandleError::Value`] for as long as the rest does not read as a `T`; [`HandleError::Unreadable`].
+    /// [`HandleError::Value`] for as long as the rest does not read as a `T`; [`HandleError::Unreadable`]; [`PeerError::Stopped`]
+    /// once the user has logged out or changed.
     ///
     /// ```
     #[doc = include_str!("doctest.txt")]
@@ -134,7 +144,7 @@ impl<T: Content> Handle<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn get(&self) -> Result<Arc<T>, HandleError> {
-        self.binding().view().get()
+        self.content()?.get()
     }
 
     /// Like [`get`](Self::get), but reads only the part at a JSON pointer. `None` if there is no such part.
@@ -149,13 +159,13 @@ impl<T: Content> Handle<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn get_at<P: Content>(&self, path: &str) -> Result<Option<P>, HandleError> {
-        self.binding().view().get_at(path)
+        self.content()?.get_at(path)
     }
 
     /// Calls `read` with the content as it is stored, for the bindings of other languages. Edits wait meanwhile.
     #[doc(hidden)]
     pub fn with_value<R>(&self, read: impl FnOnce(&Value) -> R) -> Result<R, HandleError> {
-        self.binding().view().with_value(read)
+        self.content()?.with_value(read)
     }
 
     /// The parts that [`get`](Self::get) leaves out, by the rules of [`Value::hydrate_fitting`](crdt::doc::Value::hydrate_fitting).
@@ -172,7 +182,7 @@ impl<T: Content> Handle<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     pub fn hidden(&self) -> Result<Vec<Unfit>, HandleError> {
-        self.binding().view().hidden()
+        self.content()?.hidden()
     }
 
     /// A receiver whose `changed` returns when there is something new to [`get`](Self::get). It fails once the client has

@@ -32,7 +32,7 @@
 //!
 //! 1. [`Handle`] is an open document. [`Documents`] has the calls beneath it; those of `sync_daemon::Peer` have examples.
 //! 2. [`Immediate`] and [`TextField`] edit from the thread of a window, which needs no Tokio.
-//! 3. [`ClientConfig`] sets the access token, and further daemons for a failover.
+//! 3. [`ClientConfig`] sets the user and the access token, and further daemons for a failover.
 //! 4. [`Event`] tells you of changes and refusals.
 //! 5. [`Progress`] says whether to show "offline" or "syncing".
 //! 6. [`Attachments`] stores files beside a document.
@@ -46,9 +46,11 @@ mod config;
 mod error;
 mod field;
 mod handle;
+mod local_data;
 mod open_as;
 mod open_handles;
 mod options;
+mod owners;
 mod signal;
 mod uploads;
 mod view;
@@ -66,15 +68,17 @@ pub use sync_daemon_engine::event::Event;
 pub use sync_daemon_engine::status::{PeerStatus, Phase, Progress};
 pub use sync_daemon_engine::store_handle::DroppedEdits;
 pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
-pub use sync_daemon_store::error::{PeerError, StartError};
+pub use sync_daemon_store::error::{PeerError, StartError, UserError};
 pub use sync_daemon_store::version_token::{BadVersionToken, VersionToken};
 
 pub use crate::client::Client;
 pub use crate::config::ClientConfig;
-pub use crate::error::{Abort, HandleError};
+pub use crate::error::{Abort, HandleError, LogOutError};
 #[doc(hidden)]
 pub use crate::field::records_with;
 pub use crate::field::{Selection, TextChange, TextField, Unit};
 pub use crate::handle::{AttachmentRef, Handle, Immediate, Listener};
+#[doc(hidden)]
+pub use crate::local_data::LocalData;
 pub use crate::open_as::OpenAs;
 pub use crate::options::{Content, OpenOptions};

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, StatusCode};
+use percent_encoding::percent_decode;
 use sync_daemon_store::backoff::jitter;
 use sync_daemon_store::error::StartError;
 use sync_daemon_store::platform::TcpStream;
@@ -31,6 +32,10 @@ use crate::net::tls::Authorities;
 use crate::wire::{Wire, Writer};
 pub use proxy::Proxy;
 
+/// The parameter in which a client says whom it expects to be taken for. It is empty for nobody.
+pub const SUBJECT: &str = "_sync_subject";
+/// The header that names the user of a client who has expected to be taken for another.
+pub const SUBJECT_HEADER: &str = "sync-subject";
 /// The longest delay that a peer may ask for before the next attempt, in seconds.
 const AGAIN_AT_MOST: u64 = 3600;
 /// How many socket addresses that did not complete a handshake are remembered.
@@ -50,6 +55,15 @@ pub struct Credentials {
     /// A file in PEM format with a private certificate authority, or with a daemon's self-signed certificate. The
     /// authorities that the system trusts are always trusted.
     pub authority: Option<PathBuf>,
+}
+
+/// The user whose data an app holds. Only a daemon can tell whether an opaque token is theirs.
+pub trait Holder: std::fmt::Debug + Send + Sync {
+    /// Whom a daemon must recognize behind a token, which is empty if that is not known yet. `None` if it needs no check.
+    fn expected_behind(&self, token: &str) -> Option<String>;
+
+    /// Whether somebody whom a daemon has recognized instead is this user.
+    fn is_called(&self, subject: &str) -> bool;
 }
 
 /// An open connection.
@@ -87,6 +101,7 @@ pub(crate) type Upgraded = (WebSocketStream<Pipe>, HeaderMap);
 struct State {
     credentials: Credentials,
     authorities: Authorities,
+    holder: Option<Arc<dyn Holder>>,
     /// Loaded for the first target that needs it, because reading the system's authorities is slow.
     tls: Option<Arc<ClientConfig>>,
     /// The addresses that accepted a connection but have not answered on it, oldest first. They are tried last.
@@ -99,6 +114,7 @@ impl Dialer {
         let state = State {
             credentials: credentials.clone(),
             authorities: Authorities::default(),
+            holder: None,
             tls: None,
             suspects: VecDeque::new(),
         };
@@ -111,6 +127,11 @@ impl Dialer {
     pub(crate) fn trusting(self, authorities: Authorities) -> Self {
         self.state().authorities = authorities;
         self
+    }
+
+    /// Lets no connection open for anybody but this user from now on.
+    pub fn set_holder(&self, holder: Arc<dyn Holder>) {
+        self.state().holder = Some(holder);
     }
 
     /// The same dialer, which uses no proxy.
@@ -214,9 +235,33 @@ impl Dialer {
         self.state().suspects.retain(|suspect| *suspect != address);
     }
 
-    /// Opens a WebSocket connection with these further headers. A path such as `/crdt` may be the endpoint itself or a
-    /// prefix, so it is tried as both. The other side may do nothing until it is [granted](Pipe::grant) more.
+    /// Opens a WebSocket connection with these further headers. The other side may do nothing until it is [granted](Pipe::grant) more.
     pub(crate) async fn connect(&self, target: &Target, headers: &HeaderMap) -> Result<Upgraded, Error> {
+        let bearer =
+            headers.get(http::header::AUTHORIZATION).and_then(|it| it.to_str().ok()?.strip_prefix("Bearer "));
+        let token = bearer.map(str::to_owned).or_else(|| target.clone().take_parameter("access_token"));
+        let holder = self.state().holder.clone();
+        let expected = holder.as_ref().zip(token).and_then(|(holder, token)| holder.expected_behind(&token));
+        let Some((holder, expected)) = holder.zip(expected) else {
+            return self.connect_at(target, headers).await;
+        };
+
+        let result = self.connect_at(&target.with_parameter(SUBJECT, &expected), headers).await;
+        // The daemon refuses anybody else, and names them. That is also how an app learns what the daemon calls its user.
+        let named = match &result {
+            Err(Error::Http(reply)) => reply.headers().get(SUBJECT_HEADER).map(HeaderValue::as_bytes),
+            _ => None,
+        };
+        match named.map(|it| percent_decode(it).decode_utf8_lossy().into_owned()) {
+            Some(subject) if holder.is_called(&subject) => {
+                self.connect_at(&target.with_parameter(SUBJECT, &subject), headers).await
+            }
+            _ => result,
+        }
+    }
+
+    /// A path such as `/crdt` may be the endpoint itself or a prefix, so it is tried as both.
+    async fn connect_at(&self, target: &Target, headers: &HeaderMap) -> Result<Upgraded, Error> {
         match (self.connect_to(target, target.url(), headers).await, target.url_under_prefix()) {
             (Err(Error::Http(reply)), Some(url)) if is_not_an_endpoint(reply.status()) => {
                 self.connect_to(target, url, headers).await

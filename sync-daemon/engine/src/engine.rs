@@ -236,10 +236,9 @@ impl Engine {
         self.stop_lanes().await;
         self.tasks.stopped().await;
     }
-}
 
-impl Drop for Engine {
-    fn drop(&mut self) {
+    /// Tells the lanes to save their edits and to end, without waiting for them.
+    pub fn stop(&self) {
         self.begin_stopping();
         self.neighbours().stop_answering();
         // Connections and handles keep the lanes alive, and nothing else could stop them.
@@ -249,6 +248,12 @@ impl Drop for Engine {
                 self.tasks.spawn(async move { _ = lane.send(stop).await });
             }
         }
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        self.stop();
     }
 }
 

@@ -45,6 +45,9 @@ pub enum StartError {
         /// The cause.
         source: std::io::Error,
     },
+    /// A client cannot tell who its user is, or its token is another user's.
+    #[error(transparent)]
+    User(UserError),
     /// Another process has the store open.
     #[error("another process is using {}: each daemon needs its own data directory", path.display())]
     InUse {
@@ -126,6 +129,43 @@ pub enum StartError {
         /// What is wrong.
         reason: String,
     },
+}
+
+/// Local data cannot be used for the user that the app or its access token names.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum UserError {
+    /// Nothing says who the user is. Nothing has changed.
+    #[error(
+        "cannot tell who the user is, because {reason}; pass the user's id as `user` when you start the client"
+    )]
+    Unknown {
+        /// What is missing.
+        reason: &'static str,
+    },
+    /// The token is another user's. It has not been used, and a running client has stopped. Its edits stay in its data directory.
+    #[error("the access token is that of another user than the local data; start a new client for that user")]
+    Other,
+    /// The user has logged out, or the client has got another user's token before.
+    #[error("the user has logged out or changed; start a new client")]
+    Ended,
+    /// The owners cannot be read or written, or a user's files cannot be removed.
+    #[error("cannot use the data directory {}", path.display())]
+    DataDir {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+}
+
+impl From<UserError> for StartError {
+    fn from(error: UserError) -> Self {
+        match error {
+            UserError::DataDir { path, source } => StartError::DataDir { path, source },
+            error => StartError::User(error),
+        }
+    }
 }
 
 /// A call on a peer failed.

@@ -1,11 +1,13 @@
 //! [`Carriers`]: the client that syncs the encrypted side of a vault, and the names there.
 
+use std::sync::Arc;
+
 use crdt::Doc;
 use crdt::doc::{Scalar, Tx, Value};
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Interest};
 use crdt_vault::{CarrierId, DELETIONS, ENTRIES, MEMBERS, VaultId};
-use sync_daemon_client::{Client, ClientConfig, Event, PeerError, Phase};
+use sync_daemon_client::{Client, Event, LocalData, PeerError, Phase};
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::config::VaultConfig;
@@ -18,6 +20,7 @@ pub(crate) type Entries = SortedMap<String, Vec<u8>>;
 #[derive(Clone, Debug)]
 pub(crate) struct Carriers {
     client: Client,
+    local: Arc<LocalData>,
     prefix: String,
     members: DocId,
     /// The carrier in which release 0.3.0 has stored the signed deletions. It is only read.
@@ -25,27 +28,32 @@ pub(crate) struct Carriers {
 }
 
 impl Carriers {
-    pub(crate) async fn start(config: &VaultConfig, vault: VaultId) -> Result<Self, Error> {
+    pub(crate) async fn start(
+        config: &VaultConfig,
+        local: Arc<LocalData>,
+        vault: VaultId,
+    ) -> Result<Self, Error> {
         let prefix = format!("{}{vault}/", config.prefix);
         // The name of a carrier is as long as this one.
         format!("{prefix}{vault}").parse::<DocId>()?;
         let [members, deletions] = [MEMBERS, DELETIONS].map(|name| format!("{prefix}{name}").parse());
-        let mut settings =
-            ClientConfig::new("vault", "", Interest { prefixes: vec![prefix.clone()], names: Vec::new() });
-        settings.daemons.clone_from(&config.daemons);
-        settings.failover = config.failover;
-        settings.credentials = config.credentials.clone();
+        let mut settings = config.of_client();
+        settings.interest = Interest { prefixes: vec![prefix.clone()], names: Vec::new() };
         settings.data_dir = Some(Saved::new(&config.data_dir).carriers());
-        let client = Client::start(settings).await?;
+        let client = Client::start_within(Arc::clone(&local), settings).await?;
         // The plain document has the unsent work, so the copy of a deleted carrier is of no use.
         for copy in client.dropped_copies("").await? {
             client.discard_dropped_copy(&copy.name.parse()?, &copy.id).await?;
         }
-        Ok(Carriers { client, prefix, members: members?, deletions: deletions? })
+        Ok(Carriers { client, local, prefix, members: members?, deletions: deletions? })
     }
 
     pub(crate) fn client(&self) -> &Client {
         &self.client
+    }
+
+    pub(crate) fn local(&self) -> &LocalData {
+        &self.local
     }
 
     pub(crate) fn members(&self) -> &DocId {

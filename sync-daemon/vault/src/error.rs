@@ -2,7 +2,7 @@
 
 use crdt::sync::BadDocId;
 use crdt_vault::VaultError;
-use sync_daemon_client::{AttachmentError, DroppedEdits, PeerError, StartError};
+use sync_daemon_client::{AttachmentError, DroppedEdits, LogOutError, PeerError, StartError};
 
 use crate::event::Problem;
 
@@ -54,6 +54,14 @@ pub enum Error {
     /// A document cannot be synced.
     #[error("{0}")]
     Unsynced(Problem),
+    /// A log-out would destroy what may exist only on this device. Nothing was removed from it.
+    #[error(
+        "this device may have the member's only key to the vault, or the last copy of a document; wait until the vault is synced and the member has another device, or force the log-out"
+    )]
+    LastKey,
+    /// The data of the vault cannot be removed.
+    #[error(transparent)]
+    LogOut(#[from] LogOutError),
     /// Edits were not saved.
     #[error(transparent)]
     Dropped(#[from] DroppedEdits),

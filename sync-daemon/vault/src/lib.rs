@@ -46,6 +46,6 @@ pub use crdt_vault::{
 pub use error::Error;
 pub use event::{Cause, Event, Problem};
 pub use sync_daemon_client::{
-    AccessToken, Credentials, DocInfo, DocPage, DocQuery, PeerError, PeerStatus, Written,
+    AccessToken, Credentials, DocInfo, DocPage, DocQuery, PeerError, PeerStatus, UserError, Written,
 };
 pub use vault::{Attachment, Vault};

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crdt::codec::{DecodeError, Reader, Writer};
 use crdt_vault::{Keyring, VaultError, VaultId};
+use sync_daemon_store::embedded::{USERS, USERS_FILE};
 use sync_daemon_store::platform::{self, private};
 use zeroize::Zeroizing;
 
@@ -18,6 +19,12 @@ const MARKS: &str = "marks";
 const VAULT: &str = "vault";
 const DOCUMENTS: &str = "documents";
 const CARRIERS: &str = "carriers";
+
+/// Whether an entry of a vault's directory is one that we write. A crash can leave the next version of a file beside it.
+pub(crate) fn is_ours(name: &str) -> bool {
+    [DEVICE, MARKS, VAULT].contains(&name.trim_suffix(".new"))
+        || [DOCUMENTS, CARRIERS, USERS_FILE, USERS].contains(&name)
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Saved(PathBuf);
@@ -38,7 +45,6 @@ impl Saved {
     /// Makes the directory private, if it existed before. Each store does that for its own.
     pub(crate) async fn tighten(&self) {
         let dir = self.0.clone();
-        let is_ours = |name: &str| [DEVICE, MARKS, VAULT, DOCUMENTS, CARRIERS].contains(&name);
         platform::offload(move || private::tighten_directory(&dir, is_ours)).await;
     }
 

@@ -2,6 +2,7 @@
 
 mod attachments;
 mod documents;
+mod log_out;
 mod members;
 mod presence;
 
@@ -12,7 +13,7 @@ use std::time::Duration;
 use crdt::internal::sorted::SortedMap;
 use crdt::sync::{DocId, Interest, Role};
 use crdt_vault::{Access, CarrierId, Fault, Invitation, Keyring, Phrase, Presences, VaultError, VaultId};
-use sync_daemon_client::{AccessToken, PeerStatus, Phase};
+use sync_daemon_client::{AccessToken, LocalData, PeerStatus, Phase, StartError, UserError};
 use sync_daemon_engine::engine::{Engine, Settings};
 use sync_daemon_store::backoff::Backoff;
 use sync_daemon_store::platform::wall_clock_ms;
@@ -26,7 +27,7 @@ use crate::config::VaultConfig;
 use crate::error::Error;
 use crate::event::{Event, Problem};
 use crate::membership::Membership;
-use crate::saved::Saved;
+use crate::saved::{Saved, is_ours};
 pub use attachments::Attachment;
 
 const EVENT_BUFFER: usize = 4_096;
@@ -41,7 +42,7 @@ pub struct Vault(Arc<Inner>);
 
 struct Inner {
     /// The store of the documents. It has no peers.
-    plain: Engine,
+    plain: Arc<Engine>,
     carriers: Carriers,
     bridge: Arc<Mutex<Bridge>>,
     worker: JoinHandle<()>,
@@ -70,19 +71,21 @@ impl Vault {
     /// # Errors
     /// [`Error::Occupied`], and those of the data directory.
     pub async fn create(config: VaultConfig, name: &str) -> Result<(Vault, Phrase), Error> {
+        let (config, local) = of_user(config).await?;
         let (keyring, phrase) = Keyring::create(name, &mut random)?;
         saved_device(&config, keyring.vault()).await?;
-        let carriers = Carriers::start(&config, keyring.vault()).await?;
+        let carriers = Carriers::start(&config, local, keyring.vault()).await?;
         Ok((Vault::start(&config, carriers, keyring).await?, phrase))
     }
 
-    /// Opens the vault in the data directory, without waiting for a daemon.
+    /// Opens the user's vault in the data directory, without waiting for a daemon.
     ///
     /// # Errors
     /// [`Error::NoVault`], [`Error::KeyMissing`], and those of the data directory.
     pub async fn open(config: VaultConfig) -> Result<Vault, Error> {
+        let (config, local) = of_user(config).await?;
         let keyring = Saved::new(&config.data_dir).device(None).await?.ok_or(Error::NoVault)?;
-        Vault::start(&config, Carriers::start(&config, keyring.vault()).await?, keyring).await
+        Vault::start(&config, Carriers::start(&config, local, keyring.vault()).await?, keyring).await
     }
 
     /// Asks to join a vault, also offline. Call [`wait_admitted`](Self::wait_admitted) next. Joining again with the same
@@ -92,8 +95,9 @@ impl Vault {
     /// [`Error::Occupied`] if the directory has another vault. [`Error::AlreadyMember`] if it has a member's device,
     /// which takes a daemon to find out.
     pub async fn join(config: VaultConfig, invitation: &Invitation) -> Result<Vault, Error> {
+        let (config, local) = of_user(config).await?;
         let old = saved_device(&config, invitation.vault()).await?;
-        let carriers = Carriers::start(&config, invitation.vault()).await?;
+        let carriers = Carriers::start(&config, local, invitation.vault()).await?;
         let mut keyring = Keyring::join(invitation, &mut random);
         match old {
             Some(old) if old.has_used(invitation) => keyring = old,
@@ -117,8 +121,9 @@ impl Vault {
     /// # Errors
     /// [`VaultError::NotFound`]; [`Error::TurnedAway`]; [`Error::Occupied`] if the directory has another vault.
     pub async fn recover(config: VaultConfig, phrase: &Phrase, name: &str) -> Result<Vault, Error> {
+        let (config, local) = of_user(config).await?;
         let old = saved_device(&config, phrase.vault()).await?;
-        let carriers = Carriers::start(&config, phrase.vault()).await?;
+        let carriers = Carriers::start(&config, local, phrase.vault()).await?;
         let recovering = async {
             let records = download_records(&carriers).await?;
             let known = old.iter().flat_map(Keyring::records).map(|(_, record)| record);
@@ -138,7 +143,8 @@ impl Vault {
         saved.tighten().await;
         saved.save_keyring(&keyring).await?;
         saved.save_id(keyring.vault()).await?;
-        let plain = Engine::start(settings).await?;
+        let plain = Arc::new(Engine::start(settings).await?);
+        let replaced = carriers.local().stop_when_replaced(&plain);
 
         let membership = Membership::new(keyring, carriers.clone(), saved.clone());
         let (keyring, events) = (membership.watch(), broadcast::Sender::new(EVENT_BUFFER));
@@ -147,7 +153,7 @@ impl Vault {
             Bridge::new(plain.documents().clone(), carriers.clone(), membership, saved, events.clone()).await;
         let bridge = Arc::new(Mutex::new(bridge));
         Ok(Vault(Arc::new(Inner {
-            worker: tokio::spawn(work(Arc::clone(&bridge), wakers)),
+            worker: tokio::spawn(work(Arc::clone(&bridge), wakers, replaced)),
             plain,
             carriers,
             bridge,
@@ -169,8 +175,16 @@ impl Vault {
     }
 
     /// Sets the access token for future connections, as after [`Event::TurnedAway`].
-    pub fn set_access_token(&self, token: Option<AccessToken>) {
-        self.0.carriers.client().set_access_token(token);
+    ///
+    /// # Errors
+    /// See [`UserError`]. The token is then not used. If it is another user's, the vault also stops.
+    pub fn set_access_token(&self, token: Option<AccessToken>) -> Result<(), UserError> {
+        let result = self.0.carriers.client().set_access_token(token);
+        if matches!(result, Err(UserError::Other)) {
+            // The next start seals the edits that are left.
+            self.0.plain.stop();
+        }
+        result
     }
 
     /// The state of the connection to each daemon, with the reason if there is none.
@@ -281,6 +295,12 @@ impl Vault {
     }
 }
 
+/// Narrows the data directory to the part of the user that the settings name.
+async fn of_user(config: VaultConfig) -> Result<(VaultConfig, Arc<LocalData>), StartError> {
+    let local = LocalData::open(&config.of_client(), is_ours).await?;
+    Ok((VaultConfig { data_dir: local.directory().unwrap_or(config.data_dir), ..config }, local))
+}
+
 /// The device in the data directory. It must be one of this vault.
 async fn saved_device(config: &VaultConfig, vault: VaultId) -> Result<Option<Keyring>, Error> {
     match Saved::new(&config.data_dir).device(Some(vault)).await? {
@@ -295,14 +315,20 @@ async fn download_records(carriers: &Carriers) -> Result<Vec<Vec<u8>>, Error> {
     Ok(carriers.read(carriers.members()).await?.into_values().collect())
 }
 
-/// Runs the bridge whenever a store has an event, or something that it has put off is due.
-async fn work(bridge: Arc<Mutex<Bridge>>, wakers: [broadcast::Receiver<sync_daemon_client::Event>; 2]) {
+/// Runs the bridge whenever a store has an event, or something that it has put off is due, until the user is `replaced`.
+async fn work(
+    bridge: Arc<Mutex<Bridge>>,
+    wakers: [broadcast::Receiver<sync_daemon_client::Event>; 2],
+    replaced: impl Future<Output = ()>,
+) {
+    let mut replaced = std::pin::pin!(replaced);
     let [mut documents, mut carriers] = wakers;
     loop {
         // The bridge has receivers of its own, and takes all events at once.
         (documents, carriers) = (documents.resubscribe(), carriers.resubscribe());
         let next = bridge.lock().await.step(false).await;
         tokio::select! {
+            () = &mut replaced => return,
             _ = documents.recv() => {}
             _ = carriers.recv() => {}
             () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}

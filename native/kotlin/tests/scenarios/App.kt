@@ -45,9 +45,10 @@ class App(private val scope: CoroutineScope) {
         fun file(index: Int) = arguments[index].contentOrNull?.let(::File)
 
         return when (command) {
-            "start" -> start(File(text(0)), arguments[1].contentOrNull, file(2), file(3))
+            "start" -> start(File(text(0)), arguments[1].contentOrNull, file(2), file(3), arguments[4].contentOrNull)
             "startSecond" -> Client.start(File(text(0))).close()
             "close" -> client.close()
+            "logOut" -> client.logOut(arguments[0].boolean)
             "suspend" -> client.suspend()
             "resume" -> client.resume()
             "clientStatus" -> clientStatus()
@@ -114,9 +115,9 @@ class App(private val scope: CoroutineScope) {
         }
     }
 
-    private suspend fun start(directory: File, server: String?, tokenFile: File?, authority: File?) {
+    private suspend fun start(directory: File, server: String?, tokenFile: File?, authority: File?, user: String?) {
         val fetchToken = tokenFile?.let { suspend { it.readText() } }
-        client = Client.start(directory, server, authority = authority?.readBytes(), fetchToken = fetchToken)
+        client = Client.start(directory, server, authority = authority?.readBytes(), user = user, fetchToken = fetchToken)
     }
 
     private suspend fun clientStatus() =

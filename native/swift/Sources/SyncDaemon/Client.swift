@@ -13,21 +13,27 @@ public final class Client: Sendable {
     ///
     /// Without `server`, documents stay on the device. `authority` has further certificates to trust, in PEM format. The daemon
     /// lists the client under `name`.
+    ///
+    /// `user` says whose local data this is. It is needed unless the app has no users, or `token` has a `sub` claim.
     public static func start(
-        directory: URL, server: String? = nil, token: String? = nil, authority: Data? = nil, name: String = "swift"
+        directory: URL, server: String? = nil, token: String? = nil, authority: Data? = nil, name: String = "swift",
+        user: String? = nil
     ) async throws -> Client {
-        let options = try RawOptions(directory: filePath(directory), server: server, name: name, token: token, authority: authority)
+        let options = try RawOptions(
+            directory: filePath(directory), server: server, name: name, token: token, authority: authority, user: user)
         let client = Client(try await whole { try await startRawClient(options: options) })
         await RunningClients.shared.add(client)
         return client
     }
 
-    /// Starts a client that calls `token` for an access token, at first and whenever the daemon refuses the last one.
+    /// Starts a client that calls `token` for an access token, at first and whenever the daemon refuses the last one. An app with
+    /// users passes `user`.
     public static func start(
-        directory: URL, server: String?, authority: Data? = nil, name: String = "swift",
+        directory: URL, server: String?, authority: Data? = nil, name: String = "swift", user: String? = nil,
         token: @escaping @Sendable () async throws -> String
     ) async throws -> Client {
-        let client = try await start(directory: directory, server: server, token: nil, authority: authority, name: name)
+        let client = try await start(
+            directory: directory, server: server, token: nil, authority: authority, name: name, user: user)
         let supplier = Task { try await client.supplyTokens(from: token) }
         await RunningClients.shared.add(client, tokenSupplier: supplier)
         return client
@@ -37,6 +43,14 @@ public final class Client: Sendable {
     public func close() async throws {
         await RunningClients.shared.remove(self)
         try await whole(raw.shutDown)
+    }
+
+    /// Closes the client, and removes its user's data from this device. `close` keeps the data for the user's return.
+    ///
+    /// Fails with `busy` and keeps running if no daemon has some of the changes. With `force`, those are dropped.
+    public func logOut(force: Bool = false) async throws {
+        try await whole { try await raw.logOut(force: force) }
+        try await close()
     }
 
     /// Opens a document as the type of `initial`, without waiting for the network.
@@ -116,7 +130,7 @@ public final class Client: Sendable {
         try call(raw.resumeClient)
     }
 
-    /// Sets the access token, and connects with it at once.
+    /// Sets the access token, and connects with it at once. Another user's token fails with `invalid`, and stops the client.
     public func setToken(_ token: String) throws {
         try call { try raw.setToken(token: token) }
     }
@@ -139,7 +153,7 @@ public final class Client: Sendable {
             } catch {
                 try Task.checkCancellation()
                 // The device may be offline. The next wait has a pause.
-                warn("the app could not fetch an access token: \(error)")
+                warn("the app could not fetch an access token for its user: \(error)")
             }
         }
     }

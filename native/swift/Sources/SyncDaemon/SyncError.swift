@@ -12,7 +12,7 @@ public struct SyncError: LocalizedError, CustomStringConvertible, Hashable, Send
         case deleted
         /// The document exists already.
         case exists
-        /// Something else is using the directory or the document.
+        /// Something else is using the directory or the document, or the call would lose edits.
         case busy
         /// The daemon does not take the edits. They stay on this device.
         case refused

@@ -1,5 +1,6 @@
 //! The methods of [`Documents`] that wait until an edit has been replicated or is durable.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use futures_util::future::BoxFuture;
 use sync_daemon_store::embedded::StoreState;
 use sync_daemon_store::error::PeerError;
 use sync_daemon_store::platform::runtime;
+use sync_daemon_store::reserved;
 use sync_daemon_store::version_token::VersionToken;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -213,6 +215,13 @@ impl Documents {
                 return Ok(());
             }
         }
+    }
+
+    /// The names of the documents in which an app has edits or attachments that are on no daemon's disk.
+    #[doc(hidden)]
+    pub async fn undelivered(&self) -> Result<BTreeSet<String>, PeerError> {
+        let docs = self.lanes().with_each(|driver: &mut Driver| driver.undelivered()).await?.concat();
+        Ok(docs.into_iter().map(|doc| reserved::owner(&doc).unwrap_or(doc).name().to_string()).collect())
     }
 
     /// Whether a daemon has all edits and attachments of an app on its disk. Fails if they refuse one that they lack.

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use http::uri::{PathAndQuery, Uri};
-use percent_encoding::percent_decode_str;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sync_daemon_store::error::StartError;
 use tokio_rustls::rustls::pki_types::ServerName;
 
@@ -61,6 +61,13 @@ impl Target {
         let value = percent_decode_str(value).decode_utf8_lossy().into_owned();
         self.query = (!others.is_empty()).then(|| others.join("&"));
         Some(value)
+    }
+
+    /// The same target, with a further parameter in its query.
+    pub(crate) fn with_parameter(&self, name: &str, value: &str) -> Target {
+        let before = self.query.as_ref().map(|query| format!("{query}&")).unwrap_or_default();
+        let query = format!("{before}{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC));
+        Target { query: Some(query), ..self.clone() }
     }
 
     fn try_parse(address: &str) -> Option<Target> {

@@ -4,11 +4,10 @@ use std::borrow::Cow;
 
 use hyper::StatusCode;
 use percent_encoding::percent_decode_str;
+use sync_daemon_engine::dial::SUBJECT;
 
 use super::problem::Problem;
 
-/// The parameter in which a client says whom it expects to be taken for. It is empty for nobody.
-pub(super) const SUBJECT: &str = "_sync_subject";
 /// The parameters in which `+` is not a space. Tokens contain none, and the API documents this for `within`.
 const KEEP_PLUS: [&str; 3] = ["access_token", "covers", "within"];
 

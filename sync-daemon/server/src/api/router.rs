@@ -14,6 +14,7 @@ use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use sync_daemon_engine::access::Granted;
+use sync_daemon_engine::dial::{SUBJECT, SUBJECT_HEADER};
 use sync_daemon_services::http_client::daemon::INTENDED_PATH;
 use sync_daemon_store::platform::wall_clock_ms;
 use tower::{Layer, ServiceExt};
@@ -23,8 +24,8 @@ use super::policy::{self, Page};
 use super::problem::into_details;
 use super::response::{self, LimitHit, Response, text};
 use super::{
-    Api, Auth, Method, Path, Request, Route, docs, dropped, gateways, health, no_route, query, question,
-    routes, sync, write,
+    Api, Auth, Method, Path, Request, Route, docs, dropped, gateways, health, no_route, question, routes,
+    sync, write,
 };
 use crate::caller::Caller;
 use crate::limits::ConnectionSlot;
@@ -33,8 +34,6 @@ use crate::upgrade;
 
 /// How long a browser may cache the answer to a preflight request.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_mins(10);
-/// The header that names the user of a client who has expected to be taken for another.
-const SUBJECT_HEADER: &str = "sync-subject";
 /// The response headers that the scripts of allowed origins may read, besides those that CORS always exposes.
 const EXPOSED_HEADERS: [&str; 10] = [
     "retry-after",
@@ -310,7 +309,7 @@ impl Route {
 /// otherwise send one user's local edits under the name of the next.
 fn refuse_other_user(request: &Request) -> Option<Response> {
     let subject = request.granted().ok()?.subject()?;
-    if request.query(query::SUBJECT)? == **subject {
+    if request.query(SUBJECT)? == **subject {
         return None;
     }
     let mut response = text(StatusCode::UNAUTHORIZED, "another user is signed in than the client expects\n");

@@ -33,6 +33,10 @@ pub(super) const REBUILD: &str = "store.rebuild";
 pub(super) const VERIFY: &str = "store.verify";
 /// If this file exists, the next start dismisses the reports of damage.
 pub(super) const ACCEPT: &str = "store.accept";
+/// The file in which a client notes whose data the directory has.
+pub const USERS_FILE: &str = "users.json";
+/// The folder with a client's data for all users but the first. An app is unlikely to have one of this name.
+pub const USERS: &str = "users.d";
 /// The files that the layers above keep in a data directory.
 const BESIDE: [&str; 5] = [REVOCATIONS, "added-peers", "devices.json", "mesh.json", "quota-owners.jsonl"];
 
@@ -354,7 +358,7 @@ fn open_half(dir: &(impl Directory + ?Sized), name: &str) -> io::Result<Box<dyn 
 
 /// Creates a data directory, or tightens the one that exists. Before it gets a store, its name is synced in its parent, and so are
 /// the names of parents that were created: otherwise a power cut could take the directory with all its synced files.
-pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
+pub fn create_directory(dir: &Path) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let missing = dir.ancestors().take_while(|path| !path.exists()).count();
     private::create_directory(&dir)?;
@@ -378,11 +382,12 @@ pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
 }
 
 /// Whether a file in a data directory is one that we write. A prefix such as `store.` would also match an app's `store.js`.
-fn is_ours(name: &str) -> bool {
+pub fn is_ours(name: &str) -> bool {
     let name = name.split_once(".damaged-").map_or(name, |(original, _)| original);
     [TABLES, TEMPORARY, READY, REBUILD, VERIFY, ACCEPT].contains(&name)
         || LOG_FILES.contains(&name)
         || BESIDE.contains(&name)
+        || [USERS_FILE, USERS].contains(&name)
         || name.starts_with("jwks-cache")
 }
 

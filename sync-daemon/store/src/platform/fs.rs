@@ -11,7 +11,7 @@ use super::private;
 
 /// Waits for an exclusive lock on a directory, which lasts until the file is dropped. Returns `None` on file
 /// systems that have no locks.
-pub(crate) fn lock_directory(dir: &Path) -> Option<File> {
+pub fn lock_directory(dir: &Path) -> Option<File> {
     let file = if cfg!(windows) {
         // Windows cannot lock a directory, so an empty file in it takes the lock.
         private::options().write(true).create(true).truncate(false).open(dir.join("store.lock"))
@@ -62,14 +62,14 @@ impl Drop for Claim {
 
 /// Returns once the files that were created, renamed or removed in a directory are durable under their names.
 #[cfg(not(windows))]
-pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
+pub fn sync_directory(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
 /// Returns once the files that were created, renamed or removed in a directory are durable under their names.
 /// Does nothing on a file system that cannot flush a directory, as on some network shares.
 #[cfg(windows)]
-pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
+pub fn sync_directory(dir: &Path) -> io::Result<()> {
     use std::os::windows::fs::OpenOptionsExt;
 
     /// `CreateFile` opens a directory only with this flag.

@@ -64,7 +64,8 @@ async fn a_suspended_app_has_everything_on_disk_and_no_link() {
     within("a link", board.wait_synced()).await.unwrap();
     phone.suspend().await.unwrap();
     type_into_body(&board, "tent");
-    phone.set_access_token(Some("a.b.c".into()));
+    let nameless = sync_daemon::Grant { sub: None, ..writer("") };
+    phone.set_access_token(credentials(&nameless).access_token).unwrap();
     phone.suspend().await.unwrap();
     assert_eq!(phone.peers()[0].error.as_deref(), Some("the app is suspended"));
     assert!(board.status().is_unsent());
@@ -107,7 +108,7 @@ async fn a_token_is_asked_for_and_used_at_once() {
     // Nothing but the call ends the link that the first token has opened.
     let reader = sync_daemon::Grant { write: Vec::new(), read: vec!["*".into()], ..writer("ada") };
     for (grant, may_write) in [(reader, false), (writer("ada"), true)] {
-        phone.set_access_token(credentials(&grant).access_token);
+        phone.set_access_token(credentials(&grant).access_token).unwrap();
         let has_rights = |status: &DocStatus| status.can_write() == Some(may_write) && !status.needs_token();
         within("the rights", board.watch_status().wait_for(has_rights)).await.unwrap();
     }
@@ -120,7 +121,7 @@ async fn initial_content_is_no_edit_of_a_viewer() {
     assert_eq!(phone.progress().await.unwrap().unsynced, 0);
 
     let reader = sync_daemon::Grant { write: Vec::new(), read: vec!["*".into()], ..writer("ada") };
-    phone.set_access_token(credentials(&reader).access_token);
+    phone.set_access_token(credentials(&reader).access_token).unwrap();
     let synced = async {
         while phone.progress().await.unwrap().phase != Phase::Synced {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -184,9 +185,9 @@ async fn a_client_starts_just_after_another_was_dropped() {
 async fn taking_the_token_away_closes_the_link() {
     let hub = Peer::start(PeerConfig { keys: Some(keys()), ..daemon("hub", &[]) }).await.unwrap();
     let (phone, board) = open(config(Some(url(&hub)), None)).await;
-    phone.set_access_token(credentials(&writer("ada")).access_token);
+    phone.set_access_token(credentials(&writer("ada")).access_token).unwrap();
     within("a link", board.watch_status().wait_for(DocStatus::is_synced)).await.unwrap();
-    phone.set_access_token(None);
+    phone.set_access_token(None).unwrap();
     within("the status", board.watch_status().wait_for(DocStatus::needs_token)).await.unwrap();
     assert!(!phone.peers()[0].connected);
 }

@@ -31,9 +31,12 @@ final class App {
         let name: String = try command[0]
         switch name {
         // The client.
-        case "start": try await start(command.file(1), server: command[2], tokenFile: command[3], authorityFile: command[4])
+        case "start":
+            try await start(
+                command.file(1), server: command[2], tokenFile: command[3], authorityFile: command[4], user: command[5])
         case "startSecond": try await Client.start(directory: command.file(1)).close()
         case "close": try await client.close()
+        case "logOut": try await client.logOut(force: command[1])
         case "suspend": try await client.suspend()
         case "resume": try client.resume()
         case "clientStatus": return try await entries(of: client.status()).filter { $0.key != "isSynced" }
@@ -143,13 +146,13 @@ final class App {
         return nil
     }
 
-    private func start(_ directory: URL, server: String?, tokenFile: String?, authorityFile: String?) async throws {
+    private func start(_ directory: URL, server: String?, tokenFile: String?, authorityFile: String?, user: String?) async throws {
         let authority = try authorityFile.map { try Data(contentsOf: URL(filePath: $0)) }
         guard let tokenFile else {
-            client = try await Client.start(directory: directory, server: server, authority: authority)
+            client = try await Client.start(directory: directory, server: server, authority: authority, user: user)
             return
         }
-        client = try await Client.start(directory: directory, server: server, authority: authority) {
+        client = try await Client.start(directory: directory, server: server, authority: authority, user: user) {
             try String(contentsOfFile: tokenFile, encoding: .utf8)
         }
     }

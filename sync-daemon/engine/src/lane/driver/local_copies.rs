@@ -85,6 +85,15 @@ impl Driver {
         version.is_some_and(|version| self.outbox.replicated(&self.node, doc).covers(version))
     }
 
+    /// The documents in which an app has edits that are on no daemon's disk.
+    pub(crate) fn undelivered(&mut self) -> Vec<DocId> {
+        self.handle_outputs(); // the outbox learns from these
+        let all = self.node.versions();
+        let lacking =
+            all.filter(|(doc, _, version)| !self.outbox.dispensable(&self.node, doc).covers(version));
+        lacking.map(|(doc, ..)| doc.clone()).collect()
+    }
+
     /// For an app: whether it has begun a document under a name that, as it now turns out, was deleted and reused before.
     pub(crate) fn is_misplaced(&mut self, doc: &DocId) -> bool {
         self.handle_outputs(); // the outbox learns from these
