@@ -83,7 +83,7 @@ impl From<PeerError> for RawError {
             PeerError::Store(_) | PeerError::Open(OpenError::Lost) => Storage,
             PeerError::Edit(_)
             | PeerError::OtherKind
-            | PeerError::Open(OpenError::OtherKind(_))
+            | PeerError::Open(OpenError::OtherKind(_) | OpenError::AmbiguousName)
             | PeerError::TooManyInterests
             | PeerError::NameTooLong => Invalid,
             _ => Other,
