@@ -42,7 +42,8 @@ impl Driver {
     /// Subscribes to a prefix until it is released as often. Returns `false` if the interest is full.
     pub(crate) fn hold_prefix(&mut self, prefix: &str) -> bool {
         *self.local.held.entry(prefix.to_owned()).or_default() += 1;
-        self.node.config().interest.includes_all(&only(prefix)) || self.node.subscribe(only(prefix))
+        // A wider subscription is not enough, because a reader is granted each file when it asks for that one.
+        self.node.subscribe(only(prefix)) || self.node.config().interest.includes_all(&only(prefix))
     }
 
     pub(crate) fn release_prefix(&mut self, prefix: &str) {
