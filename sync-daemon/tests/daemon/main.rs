@@ -53,6 +53,7 @@ mod pairing;
 mod permissions;
 mod prefixes;
 mod quotas;
+mod readers;
 mod refusals;
 mod released_store;
 mod reload;
