@@ -2,6 +2,7 @@
 //! API of the `crdt` crate.
 
 mod bulk;
+mod conceal;
 pub(crate) mod dead_marks;
 mod savepoint;
 

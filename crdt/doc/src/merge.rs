@@ -20,7 +20,7 @@ pub(crate) mod causality;
 pub(crate) mod clock_skew;
 pub(crate) mod contradiction;
 pub(crate) mod diff;
-mod overtaken;
+pub(crate) mod overtaken;
 mod run_index;
 pub(crate) mod screen;
 pub(crate) mod validate;

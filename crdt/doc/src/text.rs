@@ -56,6 +56,7 @@ pub(crate) use encoding::lazy::TextSource;
 pub(crate) use encoding::past::Past;
 pub(crate) use encoding::saving::{SavedHistory, Saving};
 pub(crate) use encoding::standalone::{CharacterIds, Standalone};
+pub(crate) use gc::conceal::DeletedText;
 pub(crate) use oplog::op::{Op, Ops};
 pub use patch::TextPatch;
 use representation::{Materialized, Representation};
@@ -627,9 +628,12 @@ impl Text {
         events: &[Span],
         linear_order: &LinearOrder,
         replicas: &[ReplicaId],
+        deleted_text: DeletedText,
     ) -> [Compressed; 2] {
-        if let Some(unchanged) = self.stored().and_then(|stored| stored.history_among(events)) {
-            return unchanged;
+        if let Some([ops, deleted]) = self.stored().and_then(|stored| stored.history_among(events))
+            && let Ok(deleted) = deleted_text.repack(deleted)
+        {
+            return [ops, deleted];
         }
         let text = self.decoded();
         if let Some(Compact::Appended(appended)) = text.compact()
@@ -638,7 +642,7 @@ impl Text {
             return [Compressed::numbers(ops), Compressed::default()];
         }
         let (ops, deleted) = encoding::columns::encode(&text.settled(), linear_order, replicas);
-        [Compressed::numbers(ops), Compressed::new(deleted.into_bytes())]
+        [Compressed::numbers(ops), deleted_text.pack(deleted)]
     }
 
     /// Garbage-collects the operations up to `cut`, which must include the previous horizon. Also drops the

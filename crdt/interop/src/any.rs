@@ -1,5 +1,7 @@
 //! [`AnyDoc`]: a document of any kind, as a sync node hosts it.
 
+mod conceal;
+
 use crdt_core::authors::{Authors, section};
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
 use crdt_doc::{Doc, Scalar, Value, internal};
@@ -409,6 +411,17 @@ impl Document for AnyDoc {
         let attributed = section::decode(delta)?;
         let snapshot = Doc::checked_snapshot(&section::strip(delta))?;
         Ok(section::attach_listed(snapshot, &attributed))
+    }
+
+    fn conceal(&self) -> Option<&dyn crdt_sync::internal::Conceal> {
+        let is_concealed = self.as_doc().map_or(self.kind() == Kind::YJS, |doc| !doc.keeps_history());
+        is_concealed.then_some(self)
+    }
+
+    fn remove_dead_marks(&mut self) {
+        if let Some(doc) = self.as_doc_mut() {
+            doc.remove_dead_marks();
+        }
     }
 
     fn authors(&self) -> Option<&Authors> {

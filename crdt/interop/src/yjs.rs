@@ -42,7 +42,7 @@ mod view;
 use std::borrow::Cow;
 
 use crdt_core::authors::{Authors, section};
-use crdt_core::codec::{DecodeError, Reader};
+use crdt_core::codec::{DecodeError, Reader, Writer};
 use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::SortedMap;
 use crdt_core::{Applied, ApplyError, Delta, Dot, ReplicaId, Replicated, Span, VersionVector};
@@ -422,19 +422,14 @@ impl YjsDoc {
     }
 }
 
-impl Replicated for YjsDoc {
-    fn version(&self) -> &VersionVector {
-        &self.version
-    }
-
-    fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        let until = until.meet(&self.version);
-        let spans: Vec<Span> = until.since(since).collect();
+impl YjsDoc {
+    /// The delta with these events. `write_blocks` writes those of a client.
+    fn delta_of(&self, spans: Vec<Span>, write_blocks: impl Fn(Span, &mut Writer)) -> Delta {
         let mut w = Delta::writer(&spans);
         w.u8(FORMAT);
         for span in &spans {
             if block::client(span.replica).is_some() {
-                self.blocks(*span).for_each(|block| block.write(&mut w, IdFormat::Table));
+                write_blocks(*span, &mut w);
             } else {
                 for deleted in self.heard(*span) {
                     w.replica(deleted.replica);
@@ -444,6 +439,17 @@ impl Replicated for YjsDoc {
             }
         }
         Delta::from_writer(spans, w)
+    }
+}
+
+impl Replicated for YjsDoc {
+    fn version(&self) -> &VersionVector {
+        &self.version
+    }
+
+    fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+        let spans = until.meet(&self.version).since(since).collect();
+        self.delta_of(spans, |span, w| self.blocks(span).for_each(|block| block.write(w, IdFormat::Table)))
     }
 
     /// Steps through the insertions first, then through the deletions. A step can split a transaction, so a

@@ -13,6 +13,7 @@ mod lookups;
 pub(crate) mod offload;
 pub(crate) mod pending;
 mod prefix_index;
+pub(crate) mod readers;
 pub(crate) mod scoped_index;
 pub(crate) mod slot;
 pub(crate) mod steps;

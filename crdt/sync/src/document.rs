@@ -5,6 +5,7 @@ use crdt_core::codec::DecodeError;
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, messages};
 
 use crate::Authors;
+use crate::conceal::Conceal;
 
 /// The kind of a document, which determines how it merges; the number is used by the protocol and on disk.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -166,6 +167,16 @@ pub trait Document: Replicated + Sized {
         Ok(delta.clone())
     }
 
+    /// How to leave out deleted content; `None` if the document is sent as it is.
+    #[doc(hidden)]
+    fn conceal(&self) -> Option<&dyn Conceal> {
+        None
+    }
+
+    /// Removes the marks that [`conceal`](Self::conceal) cannot leave out, which is an edit if there are any.
+    #[doc(hidden)]
+    fn remove_dead_marks(&mut self) {}
+
     /// Which subjects the events came from; `None` if the type does not record that, in which case clients may
     /// write under any id. A type that wraps an `AnyDoc` should forward this and the next three methods.
     fn authors(&self) -> Option<&Authors> {
@@ -219,6 +230,8 @@ pub enum OpenError {
     Deleted,
     /// It has the maximum number of writers; only those can continue.
     TooManyWriters,
+    /// It does not exist, and its name [is ambiguous](crate::DocId::is_ambiguous).
+    AmbiguousName,
 }
 
 messages! { OpenError {
@@ -230,4 +243,5 @@ messages! { OpenError {
     Self::NotCarried => "this daemon does not carry documents with that name; nothing was changed",
     Self::Deleted => "the document was deleted, and its name cannot be used again without an explicit reuse; nothing was changed",
     Self::TooManyWriters => "the document has the maximum number of writers; nothing was changed. Continue in a new one",
+    Self::AmbiguousName => "the name of a new document must not have an empty, \".\" or \"..\" segment, as a//b has; nothing was changed",
 } }

@@ -13,6 +13,7 @@
 
 // The vocabulary.
 mod access;
+mod conceal;
 mod config;
 #[doc(hidden)]
 pub mod deleted_prefixes;

@@ -14,6 +14,7 @@ mod forget;
 pub(crate) mod model_check;
 mod peers;
 mod prefixes;
+mod readers;
 mod receive;
 mod refusals;
 mod stuck;
@@ -34,6 +35,7 @@ use crate::ack_query::AckQueries;
 use crate::authors::AuthorChecks;
 use crate::broadcast::Broadcasts;
 use crate::clock_skew::ClockSkew;
+use crate::conceal::ReaderPolicy;
 use crate::cursors::Cursors;
 use crate::docs::Docs;
 use crate::docs::dropped::Dropped;
@@ -123,6 +125,7 @@ pub struct Node<D> {
 
     /// Whether peers with the role of a client may only read.
     refuses_client_writes: bool,
+    reader_policy: Option<Arc<dyn ReaderPolicy>>,
     /// The size of the largest delta that is sent, in bytes.
     max_transfer: usize,
     /// Whether the node takes another id for a [copy](Self::accept_copies) of one of its documents.
@@ -166,6 +169,7 @@ impl<D: Document> Node<D> {
             withheld: VecDeque::new(),
             has_new_decisions: false,
             refuses_client_writes: false,
+            reader_policy: None,
             max_transfer: MAX_ATOMIC_TRANSFER,
             accepts_copies: false,
             stores_compact: D::IS_CLIENT_ONLY,

@@ -15,6 +15,7 @@ mod mesh;
 mod net;
 mod network;
 mod protocol;
+mod readers;
 mod relays;
 mod runs;
 mod simulator;

@@ -99,7 +99,7 @@ impl Doc {
         &mut self.undo_identity
     }
 
-    fn with_state(state: State) -> Self {
+    pub(crate) fn with_state(state: State) -> Self {
         Doc {
             state,
             ancestry: Ancestry::default(),

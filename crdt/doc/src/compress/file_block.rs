@@ -129,6 +129,36 @@ impl FileBlock {
         &self.0.nested
     }
 
+    /// A copy with other nested blocks.
+    pub(crate) fn with_nested(&self, nested: Vec<FileBlock>) -> FileBlock {
+        self.with_parts(self.0.own.clone(), nested)
+    }
+
+    /// A copy in which `change` has replaced some of the sections after the body. Nothing is decompressed for that.
+    pub(crate) fn with_sections(
+        &self,
+        change: impl FnOnce(&mut [Compressed]) -> Result<(), DecodeError>,
+    ) -> Result<FileBlock, DecodeError> {
+        let mut r = Reader::new(&self.0.own, &[]);
+        self.table(&mut r)?;
+        Compressed::skip(&mut r)?;
+        Compressed::skip(&mut r)?;
+        let mut own = Writer::with_capacity(self.0.own.len());
+        own.raw(&self.0.own[..r.position()]);
+        let mut sections = Vec::new();
+        while r.remaining() > 0 {
+            sections.push(Compressed::decode(&mut r)?);
+        }
+        change(&mut sections)?;
+        sections.iter().for_each(|section| section.encode(&mut own));
+        Ok(self.with_parts(own.into_body().into(), self.0.nested.clone()))
+    }
+
+    fn with_parts(&self, own: Box<[u8]>, nested: Vec<FileBlock>) -> FileBlock {
+        let Parts { mode, is_row, ref writers, .. } = *self.0;
+        FileBlock(Arc::new(Parts { mode, is_row, writers: writers.clone(), own, nested }))
+    }
+
     /// Its stored size, without the nested blocks.
     pub(crate) fn own_len(&self) -> usize {
         self.0.own.len()
@@ -313,6 +343,12 @@ impl BlockWriter {
     #[inline]
     pub(crate) fn note(&mut self, events: Span) {
         self.events.push(events);
+    }
+
+    /// The last `count` blocks that were nested.
+    pub(crate) fn last_nested(&mut self, count: usize) -> &mut [FileBlock] {
+        let first = self.nested.len() - count;
+        &mut self.nested[first..]
     }
 
     pub(crate) fn nest(&mut self, block: FileBlock) {

@@ -22,7 +22,7 @@ const BITS: u8 = 2;
 /// The writers of a file, sorted.
 pub(crate) type AllWriters = Arc<[ReplicaId]>;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Writers {
     Ids(Arc<[ReplicaId]>),
     /// The table as it is in a file.

@@ -185,12 +185,13 @@ pub(crate) fn encode_state(needed: &[Dot], removals: &RemovalLog, root: NodeRef<
     root.encode_children(w);
 }
 
-/// Encodes a delta.
+/// Encodes a delta, with the `erased` characters erased.
 pub(crate) fn encode(
     spans: Vec<Span>,
     parents: &Parents,
     state: &StateDelta<Part<'_>>,
     texts: &[(Path, &Text)],
+    erased: Option<&DotRanges>,
 ) -> Delta {
     let mut w = Delta::writer(&spans);
     let flags =
@@ -204,7 +205,10 @@ pub(crate) fn encode(
         w.u64(texts.len() as u64);
         for (path, text) in texts {
             path.encode(&mut w);
-            text.encode(&spans, &mut w);
+            match erased {
+                Some(erased) => text.encode_without(erased, &spans, &mut w),
+                None => text.encode(&spans, &mut w),
+            }
         }
     }
     Delta::from_writer(spans, w)

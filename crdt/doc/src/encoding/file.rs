@@ -18,6 +18,7 @@ use crate::compress::Compressed;
 use crate::compress::damage::Damaged;
 use crate::compress::file_block::SaveMode;
 use crate::state::State;
+use crate::text::DeletedText;
 
 const MAGIC: &[u8; 4] = b"CRDT";
 /// The format of a document with all its events. No release has written an earlier one.
@@ -38,8 +39,17 @@ const LONG: usize = 32 * 1024;
 
 /// Encodes a file in blocks. `history` has the batches of steps, if the document keeps them.
 pub(crate) fn encode_indexed(state: &State, history: Option<&[Compressed]>, mode: SaveMode) -> Vec<u8> {
+    encode_indexed_with(state, history, mode, DeletedText::Kept)
+}
+
+pub(crate) fn encode_indexed_with(
+    state: &State,
+    history: Option<&[Compressed]>,
+    mode: SaveMode,
+    deleted: DeletedText,
+) -> Vec<u8> {
     let events = state.graph().remembered();
-    let (flags, content) = indexed::encode(state, history, &events, mode);
+    let (flags, content) = indexed::encode(state, history, &events, (mode, deleted));
     let mut w = Writer::with_capacity(content.len() + 20 * events.len() + 10);
     w.u8(flags.byte());
     write_version(&events, flags.is_shallow(), &mut w);
@@ -64,7 +74,7 @@ pub(crate) fn encode_unindexed(state: &State) -> Vec<u8> {
     let pack = |bytes: Vec<u8>| {
         if shallow && bytes.len() >= LONG { Compressed::quick(bytes) } else { Compressed::new(bytes) }
     };
-    encode_sections(state, &events, pack).iter().for_each(|part| part.encode(&mut w));
+    encode_sections(state, &events, DeletedText::Kept, pack).iter().for_each(|part| part.encode(&mut w));
     let format = match (shallow, state.has_expired()) {
         (false, _) => FORMAT,
         (true, false) => SHALLOW,

@@ -26,10 +26,10 @@ use crate::graph::{EventGraph, StoredGraph};
 use crate::state::State;
 use crate::state::gc::anchors;
 use crate::state::marks::Indexes;
-use crate::state::nodes::{Nodes, Origin};
+use crate::state::nodes::{Nodes, Origin, without_deleted_text};
 use crate::state::path::Path;
 use crate::state::removals::Removals;
-use crate::text::{Saving, small};
+use crate::text::{DeletedText, Saving, small};
 
 /// A document with fewer events loads and saves quickly without an index.
 const MIN_EVENTS: u64 = small(1024, 8) as u64;
@@ -108,15 +108,21 @@ pub(crate) fn canonical_mode(state: &State) -> SaveMode {
     if state.version().total() >= MIN_AGED_EVENTS { SaveMode::Canonical } else { SaveMode::Indexed }
 }
 
-/// Encodes what follows the version. `events` are those that are not garbage-collected.
+/// Whether such a file has its deleted text in sections of its own, which can be replaced without decoding the others.
+pub(crate) fn can_erase(state: &State, mode: SaveMode) -> bool {
+    mode.is_compact() && state.forgotten().is_empty()
+}
+
+/// Encodes what follows the version. `events` are those that are not garbage-collected. Deleted text can be erased
+/// only if [`can_erase`] holds.
 pub(super) fn encode(
     state: &State,
     history: Option<&[Compressed]>,
     events: &[Span],
-    mode: SaveMode,
+    (mode, deleted): (SaveMode, DeletedText),
 ) -> (Flags, Vec<u8>) {
     let (mut flags, mut w) = (if state.forgotten().is_empty() { 0 } else { Flags::SHALLOW }, Writer::new());
-    encode_state(state, events, mode, &mut w);
+    encode_state(state, events, mode, deleted, &mut w);
     if mode.is_compact() {
         flags |= Flags::COMPACT;
     }
@@ -136,7 +142,7 @@ pub(super) fn encode(
     (Flags(flags), w.into_body())
 }
 
-fn encode_state(state: &State, events: &[Span], mode: SaveMode, w: &mut Writer) {
+fn encode_state(state: &State, events: &[Span], mode: SaveMode, deleted: DeletedText, w: &mut Writer) {
     let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
     match state.graph().stored_parents() {
         Some(stored) => stored.encode(w),
@@ -146,7 +152,19 @@ fn encode_state(state: &State, events: &[Span], mode: SaveMode, w: &mut Writer) 
     let mut out = BlockWriter::new().in_mode(mode);
     encode_dots(state.graph().heads(), &mut out.body);
     let saving = Saving::new(mode, state.graph());
-    state.nodes().save(&mut out, &|path, text| saving.history(text, &|| anchors(state.root(), path)));
+    let texts =
+        state.nodes().save(&mut out, &|path, text| saving.history(text, &|| anchors(state.root(), path)));
+    if deleted == DeletedText::Erased {
+        debug_assert!(can_erase(state, mode));
+        for block in texts {
+            match (without_deleted_text(block, state.version()), state.damage()) {
+                (Ok(erased), _) => *block = erased,
+                (Err(error), Some(damage)) => damage.record(error, &|w| block.encode(w)),
+                // Only a block from a file can be malformed, and a loaded document records its damage.
+                (Err(_), None) => {}
+            }
+        }
+    }
     out.body.u64(state.marked_texts().count() as u64);
     state.marked_texts().for_each(|path| path.encode(&mut out.body));
 

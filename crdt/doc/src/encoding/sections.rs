@@ -14,6 +14,7 @@
 //! A *shallow* document is one whose history has been partly garbage-collected. Its graph starts with the heads of the
 //! horizon, and the history of a text consists of the order of its characters and the remaining operations.
 
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use crdt_core::codec::{Decode, DecodeError, Encode, Reader, Writer};
@@ -28,12 +29,13 @@ use crate::state::State;
 use crate::state::gc::anchors;
 use crate::state::nodes::Nodes;
 use crate::state::path::Path;
-use crate::text::{Text, TextSource};
+use crate::text::{DeletedText, Text, TextSource};
 
 /// Encodes the sections that follow the version. `pack` compresses the state.
 pub(super) fn encode_sections(
     state: &State,
     events: &[Span],
+    deleted: DeletedText,
     pack: impl Fn(Vec<u8>) -> Compressed,
 ) -> Vec<Compressed> {
     let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
@@ -43,10 +45,16 @@ pub(super) fn encode_sections(
     parts.push(encode_graph(state.graph(), events, parents));
     let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, parents) };
     for (path, text) in state.texts().iter() {
-        parts.extend(match shallow {
-            true => text.shallow(events, &replicas, &anchors(state.root(), &path)),
-            false => text.history(events, &linear_order, &replicas),
-        });
+        if !shallow {
+            parts.extend(text.history(events, &linear_order, &replicas, deleted));
+            continue;
+        }
+        // A shallow history has the deleted text among its operations.
+        let mut text = Cow::Borrowed(text);
+        if deleted == DeletedText::Erased && !path.is_list() {
+            text.to_mut().erase_deleted(state.version());
+        }
+        parts.extend(text.shallow(events, &replicas, &anchors(state.root(), &path)));
     }
     parts
 }

@@ -12,6 +12,7 @@ use super::file::{check_forgotten, read_forgotten};
 use super::sections::{decode_sections, encode_sections};
 use crate::compress::Compressed;
 use crate::state::State;
+use crate::text::DeletedText;
 
 /// Whether a delta is a snapshot.
 pub(crate) fn is_snapshot(delta: &Delta) -> bool {
@@ -35,6 +36,10 @@ pub(crate) fn unpacked(delta: &Delta) -> usize {
 
 /// Encodes the document as a snapshot.
 pub(crate) fn encode_snapshot(state: &State) -> Delta {
+    encode_snapshot_with(state, DeletedText::Kept)
+}
+
+pub(crate) fn encode_snapshot_with(state: &State, deleted: DeletedText) -> Delta {
     let events = state.graph().remembered();
     let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
     let shallow = !state.forgotten().is_empty();
@@ -44,7 +49,7 @@ pub(crate) fn encode_snapshot(state: &State) -> Delta {
     if shallow {
         events.iter().for_each(|span| w.u64(span.after));
     }
-    let mut parts = encode_sections(state, &events, Compressed::quick);
+    let mut parts = encode_sections(state, &events, deleted, Compressed::quick);
     Compressed::limit(&mut parts);
     parts.iter().for_each(|part| part.encode(&mut w));
     Delta::from_writer(all, w)

@@ -15,6 +15,7 @@ use super::indexed::{self, Flags, Indexed};
 use crate::compress::Compressed;
 use crate::compress::file_block::SaveMode;
 use crate::state::State;
+use crate::text::DeletedText;
 
 /// The first byte of the body. No ordinary body has these flags.
 const STORED: u8 = 131;
@@ -31,8 +32,17 @@ pub fn is_compact(delta: &Delta) -> bool {
 }
 
 pub(crate) fn encode_stored(state: &State, history: Option<&[Compressed]>, mode: SaveMode) -> Delta {
+    encode_stored_with(state, history, mode, DeletedText::Kept)
+}
+
+pub(crate) fn encode_stored_with(
+    state: &State,
+    history: Option<&[Compressed]>,
+    mode: SaveMode,
+    deleted: DeletedText,
+) -> Delta {
     let events = state.graph().remembered();
-    let (flags, content) = indexed::encode(state, history, &events, mode);
+    let (flags, content) = indexed::encode(state, history, &events, (mode, deleted));
     let mut w = Writer::with_capacity(content.len() + 2);
     w.raw(&[if mode.is_compact() { COMPACT } else { STORED }, flags.byte()]);
     events.iter().filter(|_| flags.is_shallow()).for_each(|span| w.u64(span.after));

@@ -117,7 +117,7 @@ impl Backup {
             let fragment = values.part(&spans.iter().copied().collect());
             let changes =
                 StateDelta { needed: Vec::new(), removals: std::mem::take(&mut self.removals), fragment };
-            let delta = encode(spans, &parents, &changes, &texts);
+            let delta = encode(spans, &parents, &changes, &texts, None);
             let applied = apply_stored(&mut self.base, &mut Observers::default(), &delta);
             assert!(applied.is_ok(), "the backup refused events of its own document: {applied:?}");
         }

@@ -4,6 +4,9 @@
 //! under a dead mark, so replicas would differ if only some of them dropped it. Its removal is therefore an ordinary edit.
 //! The same holds for the records in the trash, which a late edit can still restore.
 
+use std::sync::Arc;
+
+use crdt_core::context::DotRanges;
 use crdt_core::internal::sort::LeanSort;
 use crdt_core::internal::sorted::{SortedMap, SortedSet};
 use crdt_core::{Dot, Replicated, Span, VersionVector};
@@ -14,7 +17,6 @@ use crate::blocks::spare_structure;
 use crate::state::marks::{Index, Mark, MarkEntry, Placed, Rank, pieces};
 use crate::state::path::Path;
 use crate::text::{Cursor, Side, Text};
-use crate::value::Scalar;
 
 impl Doc {
     /// Removes the links, images and other marks with data that format only text which events in `before` deleted. Returns how
@@ -36,22 +38,75 @@ impl Doc {
     /// assert_eq!(doc.erase_deleted_marks(&doc.version().clone(), 1_000), 1);
     /// ```
     pub fn erase_deleted_marks(&mut self, before: &VersionVector, now_ms: u64) -> usize {
-        let emptied = self.empty_trash_up_to(before, now_ms);
+        self.empty_trash_up_to(before, now_ms) + self.remove_marks_dead_at(before, now_ms)
+    }
+
+    /// Like [`erase_deleted_marks`](Self::erase_deleted_marks) for all events, but leaves the trash.
+    #[doc(hidden)]
+    pub fn remove_dead_marks(&mut self) -> usize {
+        self.remove_marks_dead_at(&self.version().clone(), 0)
+    }
+
+    fn remove_marks_dead_at(&mut self, before: &VersionVector, now_ms: u64) -> usize {
         let dead = self.dead_marks(before);
         let count: usize = dead.iter().map(|(_, marks)| marks.len()).sum();
+        if count == 0 {
+            return 0;
+        }
         self.transact(now_ms, |tx| {
             for (path, marks) in dead {
                 // The text may be under a deleted key, whose present value is another one.
                 tx.place(&Path::default()).at(&path).into_text().remove_marks(marks);
             }
         });
-        emptied + count
+        count
     }
 
     /// Whether [`erase_deleted_marks`](Self::erase_deleted_marks) would remove any.
     #[doc(hidden)]
     pub fn has_dead_marks(&self, before: &VersionVector) -> bool {
         !self.trashed_before(before).is_empty() || !self.dead_marks(before).is_empty()
+    }
+
+    /// Whether these events may have written a mark that is dead now, or with `or_killed` have caused one to die. This
+    /// looks only at the marks near the events, and so suits every keystroke.
+    #[doc(hidden)]
+    pub fn may_have_dead_marks_among(&self, spans: &[Span], or_killed: bool) -> bool {
+        let state = self.state();
+        if !state.may_have_marks() {
+            return false;
+        }
+        let events: DotRanges = spans.iter().copied().collect();
+        let marked = |path: &Path| state.texts().get(path).zip(state.marks_of(path));
+        if events.len() == self.version().total() {
+            // A part of the document would decode all values, not only the marks.
+            let mut texts = state.marked_texts().filter_map(marked);
+            return texts.any(|(text, index)| {
+                index
+                    .iter()
+                    .filter_map(|entry| Placed::new(entry, text))
+                    .any(|placed| may_be_dead(placed, text, index))
+            });
+        }
+        let written = state.nodes().fragment(&events);
+        let has_written = written.marks().into_iter().any(|(path, marks)| {
+            let Some((text, index)) = marked(&path) else { return false };
+            marks.all().into_iter().any(|entry| {
+                let Some(new) = Placed::new(&entry, text) else { return false };
+                let mut rivals =
+                    or_killed.then(|| index.between(new.start, new.end, text)).into_iter().flatten();
+                may_be_dead(new, text, index) || rivals.any(|placed| may_be_dead(placed, text, index))
+            })
+        });
+        let has_deleted_under_mark = |(path, _): &(Path, &Text)| {
+            let Some((text, index)) = marked(path) else { return false };
+            let mut gaps = Vec::from_iter(places_deleted_by(text, spans).iter().map(|place| place.pos));
+            gaps.dedup();
+            let mut near =
+                gaps.into_iter().flat_map(|pos| index.touching(Rank::behind(pos), Rank::before(pos), text));
+            near.any(|placed| may_be_dead(placed, text, index))
+        };
+        has_written || or_killed && state.texts().touched_by(spans).iter().any(has_deleted_under_mark)
     }
 
     fn dead_marks(&self, before: &VersionVector) -> Vec<(Path, Vec<MarkEntry>)> {
@@ -78,12 +133,29 @@ fn dead_marks_in(text: &Text, index: &Index, before: &VersionVector, recent: &[S
     for entry @ (event, mark) in index.iter() {
         if in_effect.contains(event) || !before.contains(*event) {
             live.push(mark);
-        } else if holds_data(mark) {
+        } else if mark.holds_data() {
             dead.push(entry.clone());
         }
     }
     spare_structure(&mut dead, &live);
     dead
+}
+
+/// Whether a mark is dead, unless the marks of blocks elsewhere refer to it.
+fn may_be_dead(placed: Placed<'_>, text: &Text, index: &Index) -> bool {
+    let Placed { dot, mark, start, end } = placed;
+    let wins_somewhere = || {
+        let rivals = Vec::from_iter(index.matching(start, end, text, &|rival| rival.key == mark.key));
+        pieces(&rivals, (mark.start, start), (mark.end, end), text).into_iter().any(|piece| {
+            piece.start.1.pos < piece.end.1.pos && piece.marks.first().is_some_and(|winner| winner.dot == dot)
+        })
+    };
+    if !mark.holds_data() || start.pos < end.pos && (mark.key.starts_with('$') || wins_somewhere()) {
+        return false;
+    }
+    let mut dead = vec![(dot, Arc::clone(mark))];
+    spare_structure(&mut dead, &[]);
+    !dead.is_empty()
 }
 
 /// The marks in `before` that format a character which is visible, or which a `recent` event has deleted.
@@ -131,12 +203,6 @@ fn places_deleted_by(text: &Text, events: &[Span]) -> Vec<Rank> {
     }
     places.lean_sort_by(|a, b| a.cmp(b, text));
     places
-}
-
-/// A mark such as bold reveals nothing, and so stays for late edits. One that may overlap itself, such as a comment, has its
-/// data in its key, after a colon.
-fn holds_data(mark: &Mark) -> bool {
-    !matches!(mark.value, Scalar::Null | Scalar::Bool(_)) || mark.key.contains(':')
 }
 
 /// This build cannot read blocks, so it leaves all their marks.

@@ -11,13 +11,13 @@ use crdt_core::dots::RemovalLog;
 use crdt_core::internal::sorted::SortedSet;
 use crdt_core::{Delta, Dot, Span, VersionVector};
 
-use super::overtaken::Overtaken;
+use super::overtaken::{Overtaken, Tombstones};
 use crate::encoding::delta::{StateDelta, encode};
-use crate::encoding::snapshot::encode_snapshot;
+use crate::encoding::snapshot::encode_snapshot_with;
 use crate::graph::derived::{Purpose, is_derived_id};
 use crate::state::State;
 use crate::state::path::Path;
-use crate::text::Op;
+use crate::text::{DeletedText, Op};
 
 /// A document with fewer events is sent as an ordinary delta, which is as small and cheaper to build.
 const MIN_EVENTS: u64 = 256;
@@ -47,18 +47,28 @@ pub(super) struct Apart<'a> {
 pub(crate) struct Diff<'a> {
     state: &'a State,
     since: &'a VersionVector,
+    deleted: DeletedText,
 }
 
 impl<'a> Diff<'a> {
     #[inline]
     pub(crate) fn new(state: &'a State, since: &'a VersionVector) -> Self {
-        Diff { state, since }
+        Diff { state, since, deleted: DeletedText::Kept }
+    }
+
+    /// Erases deleted text. A delta may then have more events than it was asked for.
+    pub(crate) fn without_deleted_text(self) -> Self {
+        Diff { deleted: DeletedText::Erased, ..self }
+    }
+
+    fn snapshot(&self) -> Delta {
+        encode_snapshot_with(self.state, self.deleted)
     }
 
     /// The delta up to `until`, or a snapshot if that is needed or better.
     pub(crate) fn until(&self, until: &VersionVector) -> Delta {
         let until = self.limited(until);
-        if self.needs_snapshot(&until) { encode_snapshot(self.state) } else { self.events_until(&until) }
+        if self.needs_snapshot(&until) { self.snapshot() } else { self.events_until(&until) }
     }
 
     /// Like [`until`](Self::until), but a long delta gives way to a shorter snapshot. `finish` adds what travels with
@@ -66,9 +76,16 @@ impl<'a> Diff<'a> {
     pub(crate) fn shortest(&self, until: &VersionVector, finish: &dyn Fn(Delta) -> Delta) -> Delta {
         let until = self.limited(until);
         if self.needs_snapshot(&until) {
-            return finish(encode_snapshot(self.state));
+            return finish(self.snapshot());
         }
         let spans = self.spans_until(&until);
+        // A part that has text which a later event deletes would wait for that event, and thus for itself.
+        if self.deleted == DeletedText::Erased
+            && *until != *self.state.version()
+            && Tombstones::among(&self.state.texts().touched_by(&spans), &spans).has_deletion_outside()
+        {
+            return self.shortest(self.state.version(), finish);
+        }
         if self.has_choice(&spans, &until) {
             return self.compare(spans, finish);
         }
@@ -113,7 +130,7 @@ impl<'a> Diff<'a> {
     fn compare(&self, spans: Vec<Span>, finish: &dyn Fn(Delta) -> Delta) -> Delta {
         let version = self.state.version();
         let is_in_proportion = |size: u64| size >= version.total() / MAX_COMPARED_RATIO;
-        let whole = || finish(encode_snapshot(self.state));
+        let whole = || finish(self.snapshot());
 
         // An ordinary delta has a count for each writer in each text. Those alone can outweigh the document.
         let counts = self.state.texts().touched_by(&spans).len().saturating_mul(spans.len());
@@ -155,20 +172,25 @@ impl<'a> Diff<'a> {
         let removals = self.state.lazy_removals().part(&events);
         let fragment = self.state.nodes().part_among(&written.values, &events);
         let texts = self.state.texts().touched_among(&written.texts, &spans);
-        let needed = match apart {
+        let tombstones = (self.deleted == DeletedText::Erased).then(|| Tombstones::among(&texts, &spans));
+        let mut needed = match apart {
             // That delta is for a replica in this process, which certainly has all of `since`.
             Some(_) => Vec::new(),
             None => self.overtaken(&spans, &events, until).needed(&removals, &texts),
         };
+        if let Some(tombstones) = &tombstones {
+            tombstones.add_deletions(&mut needed);
+        }
+        let erased = tombstones.as_ref().and_then(Tombstones::all);
         let mut effects = StateDelta { needed, removals, fragment };
         let parents = self.state.graph().parents_in(&spans);
-        let Some(apart) = apart else { return encode(spans, &parents, &effects, &texts) };
+        let Some(apart) = apart else { return encode(spans, &parents, &effects, &texts, erased) };
         for (path, text) in texts {
             let ops = text.spans_of_authors(&spans).into_iter().flat_map(|span| text.ops(span));
             apart.texts.push((path, ops.collect()));
         }
         apart.removals = std::mem::take(&mut effects.removals);
-        encode(spans, &parents, &effects, &[])
+        encode(spans, &parents, &effects, &[], None)
     }
 
     /// The events that a delta of `spans`, the events up to `until`, refers to: the later ones that it

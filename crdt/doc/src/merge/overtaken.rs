@@ -122,3 +122,49 @@ impl<'a> Overtaken<'a> {
         }
     }
 }
+
+/// The characters of a delta that have been deleted, in order to send it with those erased.
+pub(crate) struct Tombstones<'a> {
+    all: DotRanges,
+    /// For each text, those that no event of the delta has deleted.
+    deleted_outside: Vec<(&'a Text, DotRanges)>,
+}
+
+impl<'a> Tombstones<'a> {
+    /// `texts` are those in which `spans` have operations.
+    pub(crate) fn among(texts: &[(Path, &'a Text)], spans: &[Span]) -> Self {
+        let (mut all, mut deleted_outside) = (Vec::new(), Vec::new());
+        // The text of a list consists of placeholders.
+        for (_, text) in texts.iter().filter(|(path, _)| !path.is_list()) {
+            let tombstones = text.tombstones_among(spans);
+            if tombstones.is_empty() {
+                continue;
+            }
+            let inside = DotRanges::from_iter(text.deleted_by(&text.spans_of_authors(spans)));
+            let outside = DotRanges::from_iter(tombstones.iter().copied()).without(&inside);
+            if !outside.is_empty() {
+                deleted_outside.push((*text, outside));
+            }
+            all.extend(tombstones);
+        }
+        Tombstones { all: DotRanges::from_iter(all), deleted_outside }
+    }
+
+    /// `None` if there are none.
+    pub(crate) fn all(&self) -> Option<&DotRanges> {
+        Some(&self.all).filter(|all| !all.is_empty())
+    }
+
+    pub(super) fn has_deletion_outside(&self) -> bool {
+        !self.deleted_outside.is_empty()
+    }
+
+    /// Adds the deletions without which the delta would show erased characters, and keeps `needed` sorted.
+    pub(super) fn add_deletions(&self, needed: &mut Vec<Dot>) {
+        for (text, characters) in &self.deleted_outside {
+            needed.extend(text.deletions_of(characters).into_iter().map(|(deletion, _)| deletion));
+        }
+        needed.lean_sort_unstable();
+        needed.dedup();
+    }
+}

@@ -117,6 +117,12 @@ impl Mark {
         Some(&self.value).filter(|value| **value != Scalar::Null)
     }
 
+    /// Whether it holds a user's data. A mark such as bold reveals nothing. One that may overlap itself, such as a
+    /// comment, has its data in its key, after a colon.
+    pub(crate) fn holds_data(&self) -> bool {
+        !matches!(self.value, Scalar::Null | Scalar::Bool(_)) || self.key.contains(':')
+    }
+
     /// Where it grows, which follows from the sides of its anchors.
     pub(crate) fn expand(&self) -> Expand {
         Expand::new(self.start.side() == Side::After, self.end.side() == Side::Before)

@@ -82,6 +82,7 @@ pub(crate) use node_ref::{Bounds, NodeRef};
 pub use numbering::{NodeNumber, ShownNode};
 pub(crate) use part::Part;
 pub(crate) use table::Table;
+pub(crate) use text_block::without_deleted_text;
 pub(crate) use texts::Texts;
 pub(crate) use view::View;
 

@@ -5,10 +5,10 @@ use std::borrow::Cow;
 
 use crdt_core::context::DotRanges;
 use crdt_core::internal::sorted::SortedMap;
-use crdt_core::{Dot, ReplicaId, Span, VersionVector};
+use crdt_core::{Delta, Dot, ReplicaId, Span, VersionVector};
 
 use super::YjsDoc;
-use super::block::{Block, Content, Kind, Parent};
+use super::block::{Block, Content, IdFormat, Kind, Parent};
 use super::update::Blocks;
 
 /// How many bytes of deleted content make erasing worth its time.
@@ -46,6 +46,21 @@ impl YjsDoc {
     /// ```
     pub fn is_worth_erasing(&self) -> bool {
         self.weight.garbage > MIN_GARBAGE.max(self.weight.total / 2)
+    }
+
+    /// Whether any of these events is deleted content.
+    pub(crate) fn has_deleted_among(&self, spans: &[Span]) -> bool {
+        spans.iter().any(|span| self.deleted.overlaps(*span))
+    }
+
+    /// The delta between two versions, with only the length of deleted content.
+    pub(crate) fn concealed_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+        let spans: Vec<Span> = until.meet(&self.version).since(since).collect();
+        let blocks = spans.iter().map(|span| (span.replica, self.blocks(*span).collect())).collect();
+        let blocks = redact(blocks, &self.deleted);
+        self.delta_of(spans, |span, w| {
+            blocks.get(&span.replica).into_iter().flatten().for_each(|block| block.write(w, IdFormat::Table));
+        })
     }
 
     /// Counts the content in these ranges as garbage, as far as it is not deleted already.

@@ -52,11 +52,15 @@ impl DeltaCache {
     }
 
     /// The compact delta of the document, which is encoded again once that has grown by an eighth.
-    pub(crate) fn compact(&mut self, doc: &impl Document) -> Option<Arc<Delta>> {
+    pub(crate) fn compact(
+        &mut self,
+        doc: &impl Document,
+        encode: impl FnOnce() -> Option<Delta>,
+    ) -> Option<Arc<Delta>> {
         let total = doc.version().total();
         self.compact.take_if(|(until, _)| until.total() < total - total / 8 || doc.is_behind(until));
         if self.compact.is_none() {
-            let delta = Arc::new(doc.to_compact()?);
+            let delta = Arc::new(encode()?);
             self.compact = Some((doc.version().clone(), delta));
         }
         self.compact.as_ref().map(|(_, delta)| Arc::clone(delta))
@@ -64,6 +68,13 @@ impl DeltaCache {
 
     pub(crate) fn drop_compact(&mut self) {
         self.compact = None;
+    }
+
+    /// Drops all deltas but the large and compact ones that lead to a version which `is_current`.
+    pub(crate) fn keep_only_large(&mut self, is_current: impl Fn(&VersionVector) -> bool) {
+        self.small.clear();
+        self.large.retain(|(until, _)| is_current(until));
+        self.compact.take_if(|(until, _)| !is_current(until));
     }
 
     /// The delta without its attributions. Peers that receive the same large delta share one copy.

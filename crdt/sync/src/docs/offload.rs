@@ -184,7 +184,7 @@ impl<D: Document> Offloaded<D> {
     /// node's cached encodings of the document are dropped, so that new peers get it as it is now.
     pub fn rewrite<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
         let result = self.edit(f);
-        (self.resident.delta_cache, self.resident.prepared) = Default::default();
+        (self.resident.delta_cache, self.resident.readers, self.resident.prepared) = Default::default();
         self.resident.journal.rewrite(&self.resident.doc);
         result
     }

@@ -13,6 +13,7 @@ use crate::docs::delta_cache::{DeltaCache, LARGE_EVENTS};
 use crate::docs::events;
 use crate::docs::offload::Journal;
 use crate::docs::pending::Pending;
+use crate::docs::readers::{Form, Readers};
 use crate::index::{Item, VersionHash};
 use crate::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_VERSION_ENTRIES, Millis};
 
@@ -51,6 +52,7 @@ pub(crate) struct Resident<D> {
     pub(crate) doc: D,
     durable: VersionVector,
     pub(crate) delta_cache: DeltaCache,
+    pub(crate) readers: Option<Box<Readers>>,
     pub(crate) journal: Journal,
     /// How many events it has.
     total: u64,
@@ -125,6 +127,7 @@ impl<D: Document> DocSlot<D> {
         let resident = Resident {
             durable: doc.version().clone(),
             delta_cache: DeltaCache::default(),
+            readers: None,
             journal: Journal::new(doc.version()),
             total: doc.version().total(),
             recent: VecDeque::new(),
@@ -231,6 +234,13 @@ impl<D: Document> DocSlot<D> {
         let first = resident.recent.iter().position(|change| change.before == at);
         let first = first.or_else(|| (at == resident.total).then_some(resident.recent.len()))?;
         Some(resident.recent.iter().skip(first).flat_map(|change| &change.novel))
+    }
+
+    /// The time since the last change, which counts as long ago if it has left memory since. `None` if it is empty.
+    pub(crate) fn unchanged_for(&self, now: Millis) -> Option<Millis> {
+        let latest = if let State::Resident(resident) = &self.state { resident.recent.back() } else { None };
+        (!self.version().is_empty())
+            .then(|| latest.map_or(Millis::MAX, |change| now.saturating_sub(change.at)))
     }
 
     /// How long ago an event arrived, if that was recently, and over which link.
@@ -485,6 +495,11 @@ impl<D: Document> DocSlot<D> {
 }
 
 impl<D: Document> Resident<D> {
+    /// How many events it has.
+    pub(crate) fn total(&self) -> u64 {
+        self.total
+    }
+
     /// Whether nothing waits for it or listens to it.
     fn is_quiet(&self) -> bool {
         self.pending.is_empty() && self.refused_snapshot.is_none() && !self.doc.is_watched()
@@ -535,9 +550,10 @@ impl<D: Document> Resident<D> {
     }
 
     /// Whether it is large and has grown by an eighth since its last snapshot was cached.
-    pub(crate) fn needs_snapshot(&self) -> bool {
-        let recent = |snapshot: Arc<Delta>| events(&snapshot.spans) >= self.total - self.total / 8;
-        self.total >= LARGE_EVENTS && !self.cached_large(&VersionVector::new()).is_some_and(recent)
+    pub(crate) fn needs_snapshot(&mut self, form: Form) -> bool {
+        let total = self.total;
+        let recent = |snapshot: Arc<Delta>| events(&snapshot.spans) >= total - total / 8;
+        total >= LARGE_EVENTS && !self.cached_large(&VersionVector::new(), form).is_some_and(recent)
     }
 
     /// Encodes a snapshot, which also measures the document's size.
@@ -564,9 +580,10 @@ impl<D: Document> Resident<D> {
     }
 
     /// A large delta that was encoded for a peer with the same version. Newer events must be sent after it.
-    pub(crate) fn cached_large(&self, known: &VersionVector) -> Option<Arc<Delta>> {
-        let (until, delta) = self.delta_cache.large(known)?;
-        (!self.doc.is_behind(until)).then(|| delta.clone())
+    pub(crate) fn cached_large(&mut self, known: &VersionVector, form: Form) -> Option<Arc<Delta>> {
+        let (cache, doc, _) = self.deltas(form);
+        let (until, delta) = cache.large(known)?;
+        (!doc.is_behind(until)).then(|| delta.clone())
     }
 
     /// Adds the encoded size of new events to the estimate, and measures the document again from time to

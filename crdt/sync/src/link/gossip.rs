@@ -5,7 +5,7 @@
 
 pub(crate) mod announce;
 pub(crate) mod atomic;
-mod push;
+pub(crate) mod push;
 pub(crate) mod race;
 pub(crate) mod requests;
 mod sources;

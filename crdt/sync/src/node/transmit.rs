@@ -1,6 +1,8 @@
 //! Fills outgoing messages, by running the [tasks](crate::link::tasks) of a link in order of priority.
 
 use crate::link::Fault;
+use crate::link::gossip::push::Sending;
+use crate::link::parts::{Part, Parts};
 use crate::link::tasks::Task;
 use crate::link::transfer::FRAGMENT_BYTES;
 use crate::node::Node;
@@ -13,8 +15,12 @@ impl<D: Document> Node<D> {
     /// Deltas are computed here, from the version that the peer has by now. A link that is not polled for a
     /// while gets one merged delta per document, however many edits there were.
     pub fn poll_transmit(&mut self, now: Millis, link: LinkId) -> Option<Vec<u8>> {
+        self.transmit(now, link, None)
+    }
+
+    fn transmit(&mut self, now: Millis, link: LinkId, parts: Option<&mut Parts>) -> Option<Vec<u8>> {
         self.already_dirty = None;
-        match self.fill_message(now, link) {
+        match self.fill_message(now, link, parts) {
             Ok(message) => {
                 self.links.record_transmit(link, message.len());
                 (!message.is_empty()).then_some(message)
@@ -29,12 +35,29 @@ impl<D: Document> Node<D> {
     /// Like [`poll_transmit`](Self::poll_transmit), but leaves out large deltas and the backlog of a first sync. A transport
     /// with a bandwidth limit calls this while it has no allowance, so that small edits do not wait for those.
     pub fn poll_transmit_urgent(&mut self, now: Millis, link: LinkId) -> Option<Vec<u8>> {
-        self.links.get_mut(&link)?.queue.hold_bulk(true);
-        let message = self.poll_transmit(now, link);
-        if let Some(link) = self.links.get_mut(&link) {
+        self.poll_transmit_parts(now, link, true, false).map(|(message, _)| message)
+    }
+
+    /// Either of the two calls above. If the shell `compresses` the message, this also returns what its parts are about.
+    #[doc(hidden)]
+    pub fn poll_transmit_parts(
+        &mut self,
+        now: Millis,
+        link: LinkId,
+        is_urgent: bool,
+        compresses: bool,
+    ) -> Option<(Vec<u8>, Vec<Part>)> {
+        let mut parts = Parts::default();
+        if is_urgent {
+            self.links.get_mut(&link)?.queue.hold_bulk(true);
+        }
+        let message = self.transmit(now, link, compresses.then_some(&mut parts));
+        if is_urgent && let Some(link) = self.links.get_mut(&link) {
             link.queue.hold_bulk(false);
         }
-        message
+        let message = message?;
+        let parts = parts.finish(message.len());
+        Some((message, parts))
     }
 
     /// Sets the size of the fragments in which a link sends large deltas, from 256 bytes to the default of 64 KiB. Its other
@@ -75,10 +98,22 @@ impl<D: Document> Node<D> {
     }
 
     /// Stages frames, in order of priority, until the message is full or no work is left.
-    fn fill_message(&mut self, now: Millis, id: LinkId) -> Result<Vec<u8>, Fault> {
+    fn fill_message(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        mut parts: Option<&mut Parts>,
+    ) -> Result<Vec<u8>, Fault> {
         let mut message = Vec::new();
         while let Some(link) = self.links.get_mut(&id) {
-            if !link.wire.drain_into(&mut message)
+            let added = |frame, end| {
+                if !D::IS_CLIENT_ONLY
+                    && let Some(parts) = &mut parts
+                {
+                    parts.add(frame, end, |doc| self.docs.get(doc)?.unchanged_for(now));
+                }
+            };
+            if !link.wire.drain_into(&mut message, added)
                 || message.len() >= link.queue.message_bytes(link.transfers.is_sending())
             {
                 break;
@@ -181,17 +216,12 @@ impl<D: Document> Node<D> {
     }
 
     fn stage_delta(&mut self, now: Millis, id: LinkId, doc: &DocId) -> Result<(), Fault> {
+        let is_for_reader = !D::IS_CLIENT_ONLY && self.prepare_for_reader(now, id, doc);
         let Some(link) = self.links.get_mut(&id).filter(|_| !self.docs.is_erased(doc)) else { return Ok(()) };
         let announce_at = link.cadence.next_announcement(now, self.config.have_interval, &mut self.rng);
         let was_sending = link.transfers.is_sending();
-        let staged = link.stage_delta(
-            doc,
-            announce_at,
-            self.config.role,
-            self.max_transfer,
-            &mut self.docs,
-            &mut self.outputs,
-        );
+        let sending = Sending { our_role: self.config.role, max_transfer: self.max_transfer, is_for_reader };
+        let staged = link.stage_delta(doc, announce_at, sending, &mut self.docs, &mut self.outputs);
         let Some(result) = staged else { return Ok(()) };
         self.progress.record_sent(link, doc, &self.config);
         if link.wire.has_staged() || link.transfers.is_sending() {

@@ -283,6 +283,10 @@ impl Driver {
         if setup.is_read_only {
             node.refuse_client_writes();
         }
+        node.set_reader_policy(Arc::new(trim::ForReaders {
+            policy: setup.retention.clone(),
+            quotas: quotas.clone(),
+        }));
         let clock = Clock(setup.started);
         Driver {
             waiting_for_load: SortedMap::new(),

@@ -73,6 +73,11 @@ pub(super) async fn get(request: Request) -> Handled {
     let wait = wait_time(request.query("wait").and_then(|wait| wait.parse().ok()));
     let is_linearizable = is_linearizable(&request)?;
     wait_until_covered(&request, &doc, wait).await?;
+    if is_native {
+        let id = doc.clone();
+        let remove = move |driver: &mut Driver, now| driver.node.remove_dead_marks(now, &id);
+        documents.with_doc(&doc, remove).await.map_err(Problem::from)?;
+    }
 
     let mut response = if is_linearizable {
         read.stored(documents, wait).await?

@@ -106,12 +106,12 @@ pub fn kind_for(name: &DocId) -> Kind {
     }
 }
 
-/// The whole document in the form that its library loads, without the records of its authors. A Yjs document has
-/// only the length of its deleted content, unless `keep_deleted` is set.
+/// The whole document in the form that its library loads, without the records of its authors. It has only the length
+/// of deleted content, unless it is a `Doc` that keeps its history, or a Yjs document and `keep_deleted` is set.
 #[cfg_attr(not(feature = "gateways"), allow(unused_variables))]
 pub fn encode(doc: &mut AnyDoc, keep_deleted: bool) -> Result<Vec<u8>, NativeError> {
     match doc {
-        AnyDoc::Doc(doc) => Ok(doc.save_for_import()),
+        AnyDoc::Doc(doc) => Ok(doc.save_concealed()),
         AnyDoc::Typed(doc) => Ok(doc.delta_since(&VersionVector::new()).to_bytes()),
         #[cfg(feature = "gateways")]
         AnyDoc::Yjs(doc) => Ok(doc.export(keep_deleted)),

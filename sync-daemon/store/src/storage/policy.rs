@@ -63,9 +63,12 @@ impl Policy {
 
     /// Whether a document is a Yjs document whose deleted content nothing keeps.
     pub fn drops_deleted(&self, doc: &DocId, kind: Kind) -> bool {
-        let name = doc.as_str();
-        let is_kept = || self.keep_deleted.iter().any(|prefix| name.starts_with(prefix));
-        kind == Kind::YJS && self.rule(name).is_none() && !is_kept()
+        kind == Kind::YJS && self.rule(doc.as_str()).is_none() && !self.keeps_deleted(doc)
+    }
+
+    /// Whether clients get the deleted content of a Yjs document with this name.
+    pub fn keeps_deleted(&self, doc: &DocId) -> bool {
+        self.keep_deleted.iter().any(|prefix| doc.as_str().starts_with(prefix))
     }
 
     /// Erases the deleted content of a document, if it [drops](Self::drops_deleted) that. Returns its length.

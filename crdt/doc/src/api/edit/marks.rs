@@ -332,6 +332,15 @@ impl TextMut<'_> {
 
     /// Gives newly inserted characters exactly the attributes of a style.
     pub(super) fn set_style(&mut self, range: Range<usize>, style: &Style) {
+        self.write_style(range, style, false);
+    }
+
+    /// Like [`set_style`](Self::set_style), for characters that an undo has restored.
+    pub(super) fn restore_style(&mut self, range: Range<usize>, style: &Style) {
+        self.write_style(range, style, true);
+    }
+
+    fn write_style(&mut self, range: Range<usize>, style: &Style, is_restored: bool) {
         let style_at = |pos: Option<usize>| {
             let index = self.marks().zip(pos.filter(|pos| *pos < self.len()));
             Style::of(index.into_iter().flat_map(|(index, pos)| index.at(pos, self)))
@@ -346,7 +355,16 @@ impl TextMut<'_> {
             );
             self.put_mark(key.clone(), Scalar::Null, self.anchors(range.clone(), expand), Priority::Lowest);
         }
-        for mark in style.shown().filter(|mark| has.value(&mark.key) != Some(&mark.value)) {
+        // A mark that formats only these characters was dead until now, and a daemon may have removed it meanwhile.
+        let was_dead = |found: &Mark| {
+            is_restored
+                && found.holds_data()
+                && [&left, &right].iter().all(|beside| beside.get(&found.key) != Some(found))
+        };
+        let is_missing = |mark: &&Mark| {
+            has.get(&mark.key).is_none_or(|found| found.value != mark.value || was_dead(found))
+        };
+        for mark in style.shown().filter(is_missing) {
             let anchors = self.anchors(range.clone(), mark.expand());
             self.put_mark(mark.key.clone(), mark.value.clone(), anchors, Priority::Lowest);
         }

@@ -145,7 +145,7 @@ impl TextMut<'_> {
             }
         };
         for (range, style) in styles {
-            self.set_style(pos + range.start..pos + range.end, style);
+            self.restore_style(pos + range.start..pos + range.end, style);
         }
     }
 

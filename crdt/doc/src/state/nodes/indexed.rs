@@ -25,7 +25,7 @@ use super::node_ref::{Bounds, NodeRef};
 use super::rows;
 use super::saved::{BlockKey, Directory, Saved};
 use super::table::Table;
-use crate::compress::file_block::{BlockReader, BlockWriter, SaveMode};
+use crate::compress::file_block::{BlockReader, BlockWriter, FileBlock, SaveMode};
 use crate::state::container::Container;
 use crate::state::path::{ContainerType, Key, Name, Path};
 use crate::text::{SavedHistory, Text, small};
@@ -43,9 +43,15 @@ const DIRECTORY: u64 = 3;
 
 impl Nodes {
     /// Writes the containers and the directory of the texts. `history` encodes the history of a text that has changed.
-    pub(crate) fn save(&self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> SavedHistory) {
+    /// Returns the blocks of the texts.
+    pub(crate) fn save<'w>(
+        &self,
+        out: &'w mut BlockWriter,
+        history: &dyn Fn(&Path, &Text) -> SavedHistory,
+    ) -> &'w mut [FileBlock] {
         GroupWriter { out, has_blocks: true }.children(self.root());
-        self.texts().save(out, history);
+        let blocks = self.texts().save(out, history);
+        out.last_nested(blocks)
     }
 }
 

@@ -1,12 +1,13 @@
 //! [`TextBlockWriter`]: encodes the blocks that [`stored_texts`](super::stored_texts) describes and reads.
 
-use crdt_core::codec::Encode;
+use crdt_core::VersionVector;
+use crdt_core::codec::{DecodeError, Encode};
 
 use super::saved::Saved;
 use crate::compress::Compressed;
 use crate::compress::file_block::{BlockWriter, FileBlock, SaveMode};
 use crate::state::path::Path;
-use crate::text::{Histories, History, SavedHistory, Standalone, Text};
+use crate::text::{Histories, History, Past, SavedHistory, Standalone, Text};
 
 /// Builds the block of some texts, which are added in the order of their paths.
 #[derive(Debug)]
@@ -93,6 +94,16 @@ impl TextBlockWriter {
         }
         Saved { first: self.first, last, len: self.len, dots: 0, block: self.out.finish() }
     }
+}
+
+/// A block of texts in a compact file with this version, with the deleted text erased. The file must not be shallow.
+pub(crate) fn without_deleted_text(
+    block: &FileBlock,
+    version: &VersionVector,
+) -> Result<FileBlock, DecodeError> {
+    let Some((shared, long)) = block.nested().split_last() else { return Ok(block.clone()) };
+    let long = long.iter().map(|long| Past::without_deleted_text(long, version));
+    Ok(block.with_nested(long.chain([Histories::without_deleted_text(shared)]).collect::<Result<_, _>>()?))
 }
 
 fn write_ids(text: &Text, history: &Standalone, out: &mut BlockWriter) {

@@ -180,14 +180,17 @@ impl<'a> Texts<'a> {
     }
 
     /// Writes the directory of the texts to an indexed file. `history` encodes the history of one that has changed.
-    pub(super) fn save(self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> SavedHistory) {
+    /// Returns the number of blocks.
+    pub(super) fn save(self, out: &mut BlockWriter, history: &dyn Fn(&Path, &Text) -> SavedHistory) -> usize {
         let mode = out.mode();
         let encode =
             |from: Option<&Path>, to: Option<&Path>| self.encode(PathRange::Between(from, to), mode, history);
         let directory = self.0.open_texts.saved_directory().updated(mode, &encode);
-        out.body.u64(directory.blocks().len() as u64);
+        let blocks = directory.blocks().len();
+        out.body.u64(blocks as u64);
         directory.write(out);
         self.0.open_texts.note_saved(directory);
+        blocks
     }
 
     fn encode(

@@ -63,7 +63,10 @@ impl Pair {
         }
         let order = StoredGraph::of(&events, &graph.parents_in(&events));
         let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
-        let saved = |text: &Text| text.history(&[], &order, &replicas).map(|part| part.unpack().unwrap());
+        let saved = |text: &Text| {
+            text.history(&[], &order, &replicas, crate::text::DeletedText::Kept)
+                .map(|part| part.unpack().unwrap())
+        };
         assert_eq!(saved(text), saved(model));
     }
 }

@@ -19,6 +19,7 @@ use crate::compress::Compressed;
 use crate::compress::columns::Columns;
 use crate::compress::file::File;
 use crate::compress::file_block::FileBlock;
+use crate::text::gc::conceal::erased;
 
 const OP_COLUMNS: usize = 5;
 const COLUMNS: usize = OP_COLUMNS + 3;
@@ -72,6 +73,22 @@ impl Histories {
         Columns::encode(&writers, &packed)
     }
 
+    /// A block of a file that is not shallow, with its deleted text erased. The operations stay compressed.
+    pub(crate) fn without_deleted_text(block: &FileBlock) -> Result<FileBlock, DecodeError> {
+        block.with_sections(|sections| {
+            let [_writers, sizes, .., deleted] = sections else {
+                return Err(DecodeError::UnexpectedEnd { at: 0 });
+            };
+            let text = deleted.unpack()?;
+            if !text.is_ascii() {
+                // An erased character takes one byte, so each text's share of the column shrinks.
+                *sizes = with_sizes_in_characters(&sizes.unpack()?, &text)?;
+            }
+            *deleted = Compressed::new(erased(&text).into_bytes());
+            Ok(())
+        })
+    }
+
     /// Takes what [`encode`](Self::encode) returned, without decoding it.
     pub(crate) fn new(block: FileBlock, file: &Arc<File>) -> Arc<Histories> {
         Arc::new(Histories { block, file: Arc::clone(file), decoded: OnceLock::new() })
@@ -99,6 +116,21 @@ impl Histories {
             }
         }
     }
+}
+
+/// The column of sizes, in which those of the `deleted` text count characters instead of bytes.
+fn with_sizes_in_characters(sizes: &[u8], deleted: &[u8]) -> Result<Compressed, DecodeError> {
+    let (mut sizes, mut deleted) = (Reader::new(sizes, &[]), Reader::new(deleted, &[]));
+    let mut w = Writer::new();
+    while sizes.remaining() > 0 {
+        // The number of turns comes before the sizes of the operations.
+        for _ in 0..=OP_COLUMNS {
+            w.u64(sizes.u64()?);
+        }
+        let text = deleted.raw(usize::try_from(sizes.u64()?).unwrap_or(usize::MAX))?;
+        w.u64(erased(text).len() as u64);
+    }
+    Ok(Compressed::numbers(w.into_body()))
 }
 
 fn decode(block: &FileBlock, file: &File) -> Result<Vec<History>, DecodeError> {

@@ -8,9 +8,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crdt_core::Span;
 use crdt_core::codec::DecodeError;
 use crdt_core::context::DotRanges;
+use crdt_core::{Span, VersionVector};
 
 use super::histories::{Histories, History};
 use super::layout;
@@ -52,6 +52,21 @@ impl Past {
             past.segments = std::iter::from_fn(|| r.nested().ok()).collect();
         }
         Ok(past)
+    }
+
+    /// The block of a long text in a file with this version, with its deleted text erased.
+    pub(crate) fn without_deleted_text(
+        long: &FileBlock,
+        version: &VersionVector,
+    ) -> Result<FileBlock, DecodeError> {
+        let mut blocks = long.nested().to_vec();
+        // A text that was only appended to has no past.
+        let Some(history) = blocks.first_mut() else { return Ok(long.clone()) };
+        *history = Histories::without_deleted_text(history)?;
+        for segment in blocks.iter_mut().skip(2) {
+            *segment = Segment::decode(segment, version)?.without_deleted_text().encode();
+        }
+        Ok(long.with_nested(blocks))
     }
 
     pub(super) fn has_layout(&self) -> bool {

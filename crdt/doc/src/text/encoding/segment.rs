@@ -10,6 +10,7 @@ use crdt_core::codec::{DecodeError, Reader};
 use crdt_core::{Dot, VersionVector};
 
 use crate::compress::file_block::{BlockWriter, FileBlock, SaveMode};
+use crate::text::gc::conceal::erased;
 use crate::text::oplog::op::Op;
 
 const LEFT: u8 = 1;
@@ -40,6 +41,10 @@ impl Segment {
 
     pub(super) fn deleted(&self) -> &str {
         &self.deleted
+    }
+
+    pub(super) fn without_deleted_text(self) -> Segment {
+        Segment { deleted: erased(self.deleted.as_bytes()), ..self }
     }
 
     pub(super) fn encode(&self) -> FileBlock {

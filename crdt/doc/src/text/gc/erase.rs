@@ -56,16 +56,34 @@ impl Text {
         if !self.narrowed(spans).iter().flat_map(|span| self.ops(*span)).any(|(_, op)| inserts_erased(&op)) {
             return Vec::new();
         }
-        let core = self.core();
-        let erased = core.erased();
+        self.deletions_of(&self.core().erased())
+    }
+
+    /// The last event and the targets of each deletion of any of these characters.
+    pub(crate) fn deletions_of(&self, characters: &DotRanges) -> Vec<(Dot, Span)> {
         let mut deletions = Vec::new();
-        for (at, op) in core.all_ops() {
-            if let Some(targets) = op.targets().filter(|targets| erased.overlaps(*targets)) {
+        for (at, op) in self.core().all_ops() {
+            if let Some(targets) = op.targets().filter(|targets| characters.overlaps(*targets)) {
                 deletions.push((Dot::new(at.replica, op.events(at).to), targets));
             }
         }
         deletions
     }
+}
+
+/// Appends `text`, whose characters are `events`, with the `deleted` ones erased. Returns how many that changes.
+pub(super) fn erase_in(mut text: &str, events: Span, deleted: &DotRanges, out: &mut String) -> u64 {
+    let (mut done, mut count) = (events.after, 0);
+    for part in deleted.parts(events) {
+        let (kept, tail) = text.split_at(byte_of_char(text, (part.after - done) as usize));
+        let (gone, tail) = tail.split_at(byte_of_char(tail, part.len() as usize));
+        out.push_str(kept);
+        out.extend(std::iter::repeat_n(ERASED, part.len() as usize));
+        count += gone.chars().filter(|character| *character != ERASED).count() as u64;
+        (text, done) = (tail, part.to);
+    }
+    out.push_str(text);
+    count
 }
 
 fn inserts_erased(op: &Op<'_>) -> bool {
@@ -90,17 +108,9 @@ impl Core {
     fn inserted_without(&self, deleted: &DotRanges) -> (String, u64) {
         let (mut inserted, mut count) = (String::new(), 0);
         for (at, op) in self.all_ops() {
-            let Op::Insert { text: mut rest, .. } = op else { continue };
-            let mut done = at.seq - 1;
-            for part in deleted.parts(op.events(at)) {
-                let (kept, tail) = rest.split_at(byte_of_char(rest, (part.after - done) as usize));
-                let (gone, tail) = tail.split_at(byte_of_char(tail, part.len() as usize));
-                inserted.push_str(kept);
-                inserted.extend(std::iter::repeat_n(ERASED, part.len() as usize));
-                count += gone.chars().filter(|character| *character != ERASED).count() as u64;
-                (rest, done) = (tail, part.to);
+            if let Op::Insert { text, .. } = op {
+                count += erase_in(text, op.events(at), deleted, &mut inserted);
             }
-            inserted.push_str(rest);
         }
         (inserted, count)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crdt_core::Span;
 
+use crate::docs::readers::Form;
 use crate::docs::tombstone::is_common;
 use crate::docs::{DocSlot, Docs, events};
 use crate::io::Outputs;
@@ -17,6 +18,16 @@ const MAX_INDEXED_REPLICAS: usize = 1024;
 /// A daemon checks a compact delta as it arrives, so a larger one would delay its other documents.
 const MAX_COMPACT_FOR_DAEMON: usize = 1 << 20;
 
+/// How a node sends one document on one link.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sending {
+    pub(crate) our_role: Role,
+    /// The size of the largest delta, in bytes.
+    pub(crate) max_transfer: usize,
+    /// Whether the peer is a [reader](crate::conceal) of the document.
+    pub(crate) is_for_reader: bool,
+}
+
 impl Link {
     /// Sends the peer what it lacks of a document whose turn it is; the events of pruned authors are announced at
     /// `announce_at` instead. Returns `None` if there is no such document.
@@ -24,20 +35,32 @@ impl Link {
         &mut self,
         doc: &DocId,
         announce_at: Millis,
-        our_role: Role,
-        max_transfer: usize,
+        sending: Sending,
         docs: &mut Docs<D>,
         outputs: &mut Outputs,
     ) -> Option<Result<(), Fault>> {
         // Encoding a snapshot measures the document again.
         docs.update(doc, |slot| {
-            if !self.push(slot, doc, announce_at, our_role, max_transfer)? {
+            if !self.push(slot, doc, announce_at, sending)? {
                 let reason =
                     "not sent: the peer lacks a change that exceeds the maximum transfer size".to_owned();
                 outputs.push_back(Output::Refused { link: self.id(), doc: doc.clone(), reason });
             }
             Ok(())
         })
+    }
+
+    /// Whether a document's next delta to this reader may have a dead mark. A daemon that may only read could not remove one
+    /// for its own readers, so for that peer it also counts if the delta makes one die.
+    pub(crate) fn may_get_dead_marks<D: Document>(&mut self, doc: &DocId, slot: &mut DocSlot<D>) -> bool {
+        if !slot.doc().and_then(D::conceal).is_some_and(|doc| doc.may_have_marks()) {
+            return false;
+        }
+        let state = self.docs.get_mut(doc).filter(|state| state.has_version());
+        let spans = state.map(|state| state.begin_delta(slot).0).unwrap_or_default();
+        let or_killed = self.handshake.is_daemon() && !self.scope.may_write(doc);
+        !spans.is_empty()
+            && slot.resident().is_some_and(|resident| resident.may_have_dead_marks(spans, or_killed))
     }
 
     pub(crate) fn stage_fragment(&mut self) -> Result<(), Fault> {
@@ -97,9 +120,9 @@ impl Link {
         slot: &mut DocSlot<D>,
         doc: &DocId,
         announce_at: Millis,
-        our_role: Role,
-        max_transfer: usize,
+        Sending { our_role, max_transfer, is_for_reader }: Sending,
     ) -> Result<bool, Fault> {
+        let is_for_reader = !D::IS_CLIENT_ONLY && is_for_reader;
         let ignores_tree = !D::IS_CLIENT_ONLY && self.must_overtake(doc);
         let state = self.docs.entry(doc);
         if !self.scope.wants(doc) || state.is_too_large() {
@@ -156,12 +179,25 @@ impl Link {
         let (known, step) = state.next_step();
         let sends_compact = !D::IS_CLIENT_ONLY && our_role == Role::Daemon && self.handshake.reads_compact();
         let max_compact = if self.handshake.is_daemon() { MAX_COMPACT_FOR_DAEMON } else { max_transfer };
-        let compact =
-            if sends_compact && has_all_authors { resident.compact_for(known, max_compact) } else { None };
+        let form = if is_for_reader { Form::Concealed } else { Form::Whole };
+        let compact = if sends_compact && has_all_authors {
+            resident.compact_for(known, form, max_compact)
+        } else {
+            None
+        };
         let may_have_runs = D::HAS_RUNS && kind == Kind::DOC && compact.is_none();
         let (delta, has_all_authors) = match compact {
             Some(delta) => (delta, true),
-            None => resident.next_delta(known, step, spans, has_all_authors, atomic, max_transfer),
+            None => {
+                let wanted = events(&spans);
+                let is_harmless = is_for_reader && resident.is_nothing_deleted_among(&spans);
+                let mut next = |form, spans| {
+                    resident.next_delta((known, step), form, spans, has_all_authors, atomic, max_transfer)
+                };
+                // Most edits are relayed as they came. But a snapshot in their place has the deleted text of all others.
+                let whole = is_harmless.then(|| next(Form::Whole, spans.clone()));
+                whole.filter(|(delta, _)| events(&delta.spans) <= wanted).unwrap_or_else(|| next(form, spans))
+            }
         };
 
         let goes_whole = self.handshake.wants_authors() || resident.doc.authors().is_none();

@@ -129,7 +129,7 @@ fn a_large_document_is_written_once() {
         }
         assert_eq!(reader.doc(&doc).unwrap().value(), a.doc(&doc).unwrap().value());
         let resident = a.docs.get_mut(&doc).and_then(DocSlot::resident).unwrap();
-        written.extend(resident.cached_large(&VersionVector::new()));
+        written.extend(resident.cached_large(&VersionVector::new(), crate::docs::readers::Form::Whole));
         write(&mut a, "new");
     }
     assert!(Arc::ptr_eq(&written[0], &written[1]));

@@ -190,9 +190,3 @@ fn refusal(node: &Node, doc: &DocId) -> Option<String> {
     let said = (node.config().role == Role::Client).then(|| said.collect::<Option<Vec<_>>>())??;
     said.first().map(|why| why.reason.clone())
 }
-
-/// Whether linked daemons carry a document, and none of them accepts this node's edits to it.
-pub(super) fn is_only_readable(node: &Node, doc: &DocId) -> bool {
-    let is_carried = |written| carried(node, written).iter().any(|interest| interest.includes(doc));
-    is_carried(false) && !is_carried(true)
-}

@@ -1,10 +1,11 @@
-//! [`Trimmer`]: a lane's part in retention. Content that the store drops is erased in memory too, because new clients are
+//! [`Trimmer`]: a lane's part in retention. Content that the store drops is erased in memory too, because other daemons are
 //! served from there.
 //!
 //! It also finds the Yjs documents that consist mostly of deleted content which nothing keeps. Only a lane can tell that,
 //! because a small delta may delete a large value. The lane erases its copy, and has the store compact the document.
 
 use crdt::doc::AnyDoc;
+use crdt::internal::ReaderPolicy;
 use crdt::internal::sorted::{SortedMap, SortedSet};
 use crdt::sync::{DocId, Kind};
 use crdt::{Replicated, VersionVector};
@@ -14,6 +15,23 @@ use super::offload::{After, Job};
 use super::{LaneStore, Node};
 use crate::event::{Event, Events};
 use crate::quota::Quotas;
+
+/// Tells a lane's node about the settings that bear on what its readers get.
+#[derive(Debug)]
+pub(super) struct ForReaders {
+    pub(super) policy: Policy,
+    pub(super) quotas: Quotas,
+}
+
+impl ReaderPolicy for ForReaders {
+    fn sends_deleted_yjs(&self, doc: &DocId) -> bool {
+        self.policy.keeps_deleted(doc)
+    }
+
+    fn may_edit(&self, doc: &DocId) -> bool {
+        self.quotas.check_writable(doc).is_ok()
+    }
+}
 
 pub(super) struct Trimmer {
     policy: Policy,
