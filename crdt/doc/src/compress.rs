@@ -17,6 +17,7 @@ use miniz_oxide::deflate::core::{
 };
 use zune_inflate::{DeflateDecoder, DeflateOptions};
 
+mod ascii;
 pub(crate) mod columns;
 pub(crate) mod damage;
 pub(crate) mod file;

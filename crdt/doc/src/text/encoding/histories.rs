@@ -19,7 +19,7 @@ use crate::compress::Compressed;
 use crate::compress::columns::Columns;
 use crate::compress::file::File;
 use crate::compress::file_block::FileBlock;
-use crate::text::gc::conceal::erased;
+use crate::text::gc::conceal::{characters_in, erased_section};
 
 const OP_COLUMNS: usize = 5;
 const COLUMNS: usize = OP_COLUMNS + 3;
@@ -67,7 +67,10 @@ impl Histories {
             sizes.u64(second.len() as u64);
             deleted.raw(second);
         }
-        let deleted = Compressed::new(std::mem::take(deleted).into_body());
+        let text = std::mem::take(deleted).into_body();
+        // In a shallow file, this column has operations.
+        let is_shallow = histories.iter().any(|history| history.is_shallow);
+        let deleted = if is_shallow { Compressed::new(text) } else { Compressed::countable(text) };
         let mut packed = columns.map(|column| Compressed::numbers(column.into_body()));
         packed[COLUMNS - 1] = deleted;
         Columns::encode(&writers, &packed)
@@ -79,12 +82,16 @@ impl Histories {
             let [_writers, sizes, .., deleted] = sections else {
                 return Err(DecodeError::UnexpectedEnd { at: 0 });
             };
-            let text = deleted.unpack()?;
-            if !text.is_ascii() {
-                // An erased character takes one byte, so each text's share of the column shrinks.
-                *sizes = with_sizes_in_characters(&sizes.unpack()?, &text)?;
+            let mut characters = deleted.len();
+            if !deleted.is_known_as_ascii() {
+                let text = deleted.unpack()?;
+                characters = characters_in(&text);
+                if characters < text.len() {
+                    // An erased character takes one byte, so each text's share of the column shrinks.
+                    *sizes = with_sizes_in_characters(&sizes.unpack()?, &text)?;
+                }
             }
-            *deleted = Compressed::new(erased(&text).into_bytes());
+            *deleted = erased_section(characters);
             Ok(())
         })
     }
@@ -128,7 +135,7 @@ fn with_sizes_in_characters(sizes: &[u8], deleted: &[u8]) -> Result<Compressed, 
             w.u64(sizes.u64()?);
         }
         let text = deleted.raw(usize::try_from(sizes.u64()?).unwrap_or(usize::MAX))?;
-        w.u64(erased(text).len() as u64);
+        w.u64(characters_in(text) as u64);
     }
     Ok(Compressed::numbers(w.into_body()))
 }

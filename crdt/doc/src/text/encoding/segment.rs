@@ -10,7 +10,7 @@ use crdt_core::codec::{DecodeError, Reader};
 use crdt_core::{Dot, VersionVector};
 
 use crate::compress::file_block::{BlockWriter, FileBlock, SaveMode};
-use crate::text::gc::conceal::erased;
+use crate::text::gc::erase::ERASED;
 use crate::text::oplog::op::Op;
 
 const LEFT: u8 = 1;
@@ -44,7 +44,7 @@ impl Segment {
     }
 
     pub(super) fn without_deleted_text(self) -> Segment {
-        Segment { deleted: erased(self.deleted.as_bytes()), ..self }
+        Segment { deleted: self.deleted.chars().map(|_| ERASED).collect(), ..self }
     }
 
     pub(super) fn encode(&self) -> FileBlock {

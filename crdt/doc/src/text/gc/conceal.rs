@@ -20,7 +20,10 @@ pub(crate) enum DeletedText {
 impl DeletedText {
     /// The section of a history that has the deleted text.
     pub(in crate::text) fn pack(self, text: String) -> Compressed {
-        Compressed::new(if self == DeletedText::Kept { text } else { erased(text.as_bytes()) }.into_bytes())
+        match self {
+            DeletedText::Kept => Compressed::new(text.into_bytes()),
+            DeletedText::Erased => erased_section(text.chars().count()),
+        }
     }
 
     /// Like [`pack`](Self::pack), for a section that is packed already.
@@ -28,14 +31,17 @@ impl DeletedText {
         if self == DeletedText::Kept || section.is_empty() {
             return Ok(section);
         }
-        Ok(Compressed::new(erased(&section.unpack()?).into_bytes()))
+        Ok(erased_section(characters_in(&section.unpack()?)))
     }
 }
 
-/// One erased character for each character of some UTF-8.
-pub(in crate::text) fn erased(text: &[u8]) -> String {
-    let characters = str::from_utf8(text).map_or(text.len(), |text| text.chars().count());
-    String::from(ERASED).repeat(characters)
+/// The number of characters in some UTF-8.
+pub(in crate::text) fn characters_in(text: &[u8]) -> usize {
+    str::from_utf8(text).map_or(text.len(), |text| text.chars().count())
+}
+
+pub(in crate::text) fn erased_section(characters: usize) -> Compressed {
+    Compressed::repeated(ERASED as u8, characters)
 }
 
 impl Text {
