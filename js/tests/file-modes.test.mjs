@@ -118,7 +118,7 @@ function loosen(root) {
 }
 
 async function useDocuments(shell) {
-  await shell.run('put notes/a title=unmistakable spare=1', 'rm notes/a spare', 'add votes 1', 'get notes/a', 'docs', 'authors notes/a')
+  await shell.run('put notes/a title=unmistakable spare=1', 'rm notes/a spare', 'add --type counter votes 1', 'get notes/a', 'docs', 'authors notes/a')
   await shell.run('put notes/b n=1', 'delete notes/b', 'reuse notes/b', 'dropped list', 'lock jobs/a -- true')
   await shell.run('versions create notes/a first', 'versions list notes/a', 'versions show notes/a first', 'versions diff notes/a first')
   await shell.run('versions restore notes/a first', 'versions delete notes/a first')
@@ -188,7 +188,7 @@ test('every file of a daemon, of each client and of each command is private', as
   // A rebuild keeps the damaged database.
   await until('the quotas are saved', () => existsSync(join(guarded.dataDir, 'quota-owners.jsonl')))
   await guarded.stop()
-  guarded.damage('notes/a', 'notes/z')
+  guarded.damage('unmistakable', 'unmistakeble')
   await guarded.start()
   await Promise.all(daemons.map(daemon => daemon.stop()))
   census.assertPrivate(
