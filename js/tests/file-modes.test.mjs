@@ -123,11 +123,11 @@ async function useDocuments(shell) {
   await shell.run('versions create notes/a first', 'versions list notes/a', 'versions show notes/a first', 'versions diff notes/a first')
   await shell.run('versions restore notes/a first', 'versions delete notes/a first')
   // This editor keeps a copy of the temporary file, with its mode.
-  shell.env.VISUAL = 'edit() { cp -p "$1" draft; echo text >> "$1"; }; edit'
+  shell.env.VISUAL = 'edit() { echo text >> "$1"; cp -p "$1" draft; }; edit'
   await shell.run('edit notes/a body')
   const hash = await shell.run('attachments put notes/a draft')
   await shell.run('attachments list notes/a', `attachments get notes/a ${hash} --output download`)
-  await shell.run("export '' exports/native", 'export notes/ exports/json --format json', 'import exports/native')
+  await shell.run('export notes/ exports/native', 'export notes/ exports/json --format json', 'import exports/native')
 }
 
 async function useStores(shell) {
