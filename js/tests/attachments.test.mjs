@@ -71,7 +71,7 @@ test('a file that is attached offline survives a restart, and is uploaded and do
 test('files of all sizes around a piece travel between two daemons, also for a name that needs escaping', async t => {
   const first = await Daemon.start(t)
   const second = await Daemon.start(t, '--peer', first.url)
-  const name = 'notes/../ü 🙂//?a=%2F#+'
+  const name = 'notes/..ü 🙂/?a=%2F#+'
   const [sender, receiver] = [await openDoc(t, { name, server: first.url }), await openDoc(t, { name, server: second.url })]
   const contents = [0, 1, MIB - 1, MIB, MIB + 1, 2 * MIB].map(size => randomBytes(size))
   const references = await Promise.all(contents.map(bytes => sender.attach(bytes)))

@@ -220,7 +220,7 @@ test('a malformed block makes reads and edits throw', () => {
 test('every valid name gets a directory of its own, and wrong options throw', async t => {
   const parent = newDirectory(t)
   const directory = join(parent, 'data')
-  const names = ['..', '../out', '/', 'a/b', 'a_b', 'A/B', 'CON', 'c:\\x', '🙂'.repeat(160)]
+  const names = ['...', '..\\out', 'a/b', 'a_b', 'A/B', 'CON', 'c:\\x', '🙂'.repeat(160)]
   for (const name of names) {
     const doc = await open({ name, directory })
     assert.deepEqual(doc.toJSON(), {})
@@ -235,6 +235,29 @@ test('every valid name gets a directory of its own, and wrong options throw', as
     await assert.rejects(open({ name: 'notes', directory, ...options }), TypeError)
   }
   await assert.rejects(open('notes'), /options must be an object/)
+})
+
+test('a name that a proxy may confuse opens only if its document exists', async t => {
+  const daemon = await Daemon.start(t)
+  for (const server of [undefined, daemon.url]) {
+    for (const name of ['a//b', '/a', 'a/', 'a/../b', '.']) {
+      await assert.rejects(openDoc(t, { name, server }), { name: 'TypeError', message: /empty, "\." or "\.\." segment/ })
+    }
+  }
+  // An earlier release had no such check, and neither have the documents of a vault.
+  const { SyncedDoc } = await import('../dist/open.js')
+  const { start } = SyncedDoc
+  const unchecked = t.mock.method(SyncedDoc, 'start', (name, hub, target) =>
+    start.call(SyncedDoc, name, hub, target, () => Object.assign(new SyncedDoc(name, hub), { sealsFiles: true })))
+  const options = { name: 'a//b', server: daemon.url, directory: newDirectory(t) }
+  const old = await open(options)
+  unchecked.mock.restore()
+  old.put('n', 1)
+  await old.whenSynced()
+  await old.close()
+  for (const directory of [options.directory, undefined]) {
+    assert.deepEqual((await openDoc(t, { ...options, directory })).toJSON(), { n: 1 })
+  }
 })
 
 test('a token that does not allow the edits is reported, and the edits wait for a better one', async t => {
