@@ -46,7 +46,7 @@ async function refusalOf(response: Response, method: string): Promise<Refusal> {
   // Only its code tells the 404 of a daemon without these routes from that of a missing file.
   if (problem.code === 'no_route' || status === 405)
     return new Refusal(405, 'protocol', 'the daemon is too old for attachments')
-  const isSetup = problem.code === 'host_not_allowed' || problem.code === 'origin_not_allowed'
+  const isSetup = ['host_not_allowed', 'origin_not_allowed', 'remote_client'].includes(problem.code ?? '')
   const forbidden = isSetup
     ? 'connection-refused'
     : method === 'GET'
