@@ -53,6 +53,8 @@ class Census {
     for (const [path, status] of this.#roots.flatMap(root => walk(root).toArray())) {
       const mode = status.mode & 0o777
       this.#seen.add(path)
+      // The shell creates these before the command runs, which tightens them before it writes.
+      if (status.size === 0 && /\/(ticket|redirected\.backup)$/.test(path)) continue
       if (mode !== (status.isDirectory() ? 0o700 : 0o600)) this.#wrong.add(`${mode.toString(8)} ${path}`)
     }
   }
@@ -176,7 +178,7 @@ test('every file of a daemon, of each client and of each command is private', as
   await useStores(shell)
   delete shell.env.SYNC_ACCESS_TOKEN
 
-  await shell.run(`pair ${to(home)} > ticket`, `join ${to(laptop)} - < ticket`, `share ${to(home)} laptop --read news/a`, `unpair ${to(home)} laptop`)
+  await shell.run(`pair ${to(home)} > ticket`, `join ${to(laptop)} - < ticket`, `share ${to(home)} laptop --write news/a`, `unpair ${to(home)} laptop`)
   const other = await Daemon.start(t, '--mesh', '--cluster', 'modes')
   await shell.run(`peers add ${to(member)} ${laptop.url}`, `peers remove ${to(member)} ${laptop.url}`)
   await shell.run(`peers add ${to(member)} ${other.url}`, `peers list ${to(member)}`)

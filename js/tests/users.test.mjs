@@ -169,7 +169,7 @@ test("a guest's tab is closed when a user takes over its data", async t => {
 test("the next user is not told the names of the previous user's unsent documents", async t => {
   const device = await offlineDevice(t)
   for (const user of ['ada', 'bob']) await write(t, { ...device, user, name: `notes/${user}` }, { user })
-  assert.deepEqual(namesOf(await listUnsent(device)), ['notes/bob', "(another user's document)"])
+  assert.deepEqual(namesOf(await listUnsent(device)).toSorted(), ["(another user's document)", 'notes/bob'])
   await assert.rejects(logOut(device), error => error.code === 'unsent-edits' && !error.message.includes('ada'))
 })
 
