@@ -13,7 +13,7 @@ use sync_daemon_engine::documents::typed::Observer;
 use sync_daemon_engine::engine::{Engine, Launch};
 use sync_daemon_engine::status::PeerStatus;
 use sync_daemon_engine::store_handle::DroppedEdits;
-use sync_daemon_store::embedded::is_data_file;
+use sync_daemon_store::embedded::is_store_file;
 use sync_daemon_store::error::{PeerError, StartError, UserError};
 use sync_daemon_store::platform::runtime;
 
@@ -52,7 +52,7 @@ impl Client {
     /// # Errors
     /// See [`StartError`]. If another client has the data directory, this waits three seconds for it before it fails.
     pub async fn start(mut config: ClientConfig) -> Result<Client, StartError> {
-        let local = LocalData::open(&config, is_data_file).await?;
+        let local = LocalData::open(&config, is_store_file).await?;
         config.data_dir = local.directory();
         Client::start_within(local, config).await
     }

@@ -323,6 +323,20 @@ impl Peers {
         self.0.dialed.connector().handshake.holders.as_ref().map(|it| it.at(url)).unwrap_or_default()
     }
 
+    /// Asks the daemon at a configured address whose token it has, for [`is_revoked_at`](Self::is_revoked_at). Fails if the
+    /// store's record of that address cannot be read.
+    pub async fn identify(&self, target: &Target) -> Result<(), String> {
+        self.0.dialed.connector().handshake.identify(target).await
+    }
+
+    /// Whether the daemon at a configured address is revoked. A `--peer` may spell the same address differently.
+    pub fn is_revoked_at(&self, target: &Target) -> bool {
+        let Some(holders) = &self.0.dialed.connector().handshake.holders else { return false };
+        let (base, dialed) = (target.http_base(), self.targets());
+        let mut same = dialed.iter().filter(|it| it.http_base() == base).chain([target]);
+        same.any(|it| holders.granted(&it.status().url).is_withdrawn())
+    }
+
     /// Begins to look for members that carry other documents than this daemon; `None` without a mesh.
     pub async fn search(&self) -> Option<Search> {
         Some(Search::begin(self.mesh()?).await)

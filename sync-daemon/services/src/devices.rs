@@ -258,10 +258,20 @@ impl Devices {
         &'a self,
         ticket: &'a Ticket,
         user: Option<Arc<str>>,
+        here_only: bool,
     ) -> BoxFuture<'a, Result<DeviceStatus, PairError>> {
         Box::pin(async move {
+            let before = Vec::from_iter(self.0.registry.all().iter().map(|device| device.record()));
             let task = tokio::spawn(dialing::join(self.clone(), ticket.clone(), user));
-            task.await.unwrap_or(Err(PairError::Stopped))
+            let status = task.await.unwrap_or(Err(PairError::Stopped))?;
+            // A new ticket replaces what was shared, which may have been more.
+            if !here_only
+                && let Some(before) = before.iter().find(|record| record.id.to_string() == status.id)
+                && let Some(device) = self.0.registry.get(before.id)
+            {
+                self.check_narrowing(&device, before.ours.readable()).await?;
+            }
+            Ok(status)
         })
     }
 
@@ -275,9 +285,13 @@ impl Devices {
             let device = self.0.registry.find(name)?;
             // Otherwise the device could repeat its `join`, and get back what the ticket has granted.
             self.0.invitations.withdraw_from(device.id());
+            let (before, here_only) = (device.record().ours.readable(), change.here_only);
             self.edit(device.id(), move |record| record.share(&change)).await?;
             let status = device.status();
             tracing::info!(device = status.id, ?status.read, ?status.write, "changed what is shared with a device");
+            if !here_only {
+                self.check_narrowing(&device, before).await?;
+            }
             Ok(status)
         })
     }

@@ -56,9 +56,10 @@ impl Peer {
     /// write all documents of the [ticket's grant](Ticket::grant) here. Joining a paired device again replaces the grant.
     ///
     /// # Errors
-    /// See [`PairError`]. It is safe to try again with the same ticket.
+    /// See [`PairError`]. It is safe to try again with the same ticket. After [`PairError::Remains`] the two are paired, but
+    /// documents that they no longer share may pass through a third daemon.
     pub async fn join(&self, ticket: &Ticket) -> Result<DeviceStatus, PairError> {
-        self.0.devices.join(ticket, None).await
+        self.0.devices.join(ticket, None, false).await
     }
 
     /// The tickets of this daemon that can still be used.
@@ -78,7 +79,8 @@ impl Peer {
     /// Further documents sync when the device shares them too; until then, it sees them as [offered](DeviceStatus::offered).
     ///
     /// # Errors
-    /// See [`PairError`]. Nothing has changed then.
+    /// [`PairError::Remains`] if the change is made, but the device may still get withdrawn documents through another daemon.
+    /// After any other [`PairError`], nothing has changed.
     pub async fn share(&self, device: &str, change: SharingChange) -> Result<DeviceStatus, PairError> {
         self.0.devices.share(device, change).await
     }

@@ -6,7 +6,6 @@ use crdt::Doc;
 use crdt::doc::{AnyDoc, Tx};
 use crdt::sync::{DocId, Interest};
 use sync_daemon_services::decision::conditional;
-use sync_daemon_services::lease::decider::Authority;
 
 use super::Peer;
 use crate::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
@@ -244,7 +243,7 @@ impl Peer {
     /// That holds for a member of a fleet, for a daemon with [`Decider::ThisDaemon`](crate::lease::Decider::ThisDaemon), and for a daemon without a decider
     /// that has no peers and to which no daemon has linked since it started.
     pub fn decides(&self) -> bool {
-        matches!(self.0.leases.authority(), Authority::Local)
+        self.0.leases.is_decider()
     }
 
     /// Like [`transact`](crate::Documents::transact), but only if a condition holds. `edit` sees all edits that the store has

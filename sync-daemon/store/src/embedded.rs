@@ -87,7 +87,7 @@ pub mod verify;
 mod wal;
 
 pub use compact::Compaction;
-pub use files::{USERS, USERS_FILE, create_directory as create_data_directory, is_ours as is_data_file};
+pub use files::{USERS, USERS_FILE, create_directory as create_data_directory, is_store_file};
 pub use identity::renew_store_id;
 pub use outbox::OutboxState;
 pub use reclaim::ReclaimError;

@@ -45,7 +45,11 @@ async fn a_daemon_with_the_public_half_accepts_tokens_and_its_file_signs_none() 
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let token = run(dir, &["access-token", "--keys", "keys", "--read", "*"]).unwrap();
-    let public = run(dir, &["public-key", "--keys", "keys"]).unwrap();
+    let second = run(dir, &["access-token", "--keys", "second", "--read", "*"]).unwrap();
+    let both = ["keys", "second"].map(|name| std::fs::read_to_string(dir.join(name)).unwrap());
+    std::fs::write(dir.join("both"), both.concat()).unwrap();
+    let public = run(dir, &["public-key", "--keys", "both"]).unwrap();
+    assert_eq!(public.lines().count(), 3, "a comment, and a line for each key: {public}");
     assert!(sign(dir, &public, &[]).unwrap_err().contains("can only verify tokens"));
 
     let file = dir.join("keys.pub");
@@ -54,6 +58,7 @@ async fn a_daemon_with_the_public_half_accepts_tokens_and_its_file_signs_none() 
     let ask =
         |token: &str| run(dir, &["status", "--to", &daemon.address.to_string(), "--access-token", token]);
     ask(&token).unwrap();
+    ask(&second).unwrap();
     let of_other = run(dir, &["access-token", "--keys", "other", "--read", "*"]).unwrap();
     assert!(ask(&of_other).unwrap_err().contains("not signed by any"));
 

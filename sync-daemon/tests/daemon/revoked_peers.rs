@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 use sync_daemon::internal::http;
-use sync_daemon::{AccessToken, Credentials, Grant, Keys, Peer, PeerConfig, Rights};
+use sync_daemon::lease::{Decider, LeaseError};
+use sync_daemon::{AccessToken, Credentials, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights};
 
 use crate::support::*;
 
@@ -125,5 +126,49 @@ async fn a_hub_is_known_by_its_new_token_once_it_has_one() {
         hub.set_access_token(Some(operator.token("renamed")));
         operator.revoke(&hub, json!({ "user": "renamed" })).await;
         is_refused(&site).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_forwarded_to_a_revoked_decider() {
+    for is_peer in [true, false] {
+        let operator = Operator::with_public_keys();
+        let start = async |name: &str, peers: &[String], decider: Decider| {
+            let (keys, credentials) = (Some(operator.verifies.clone()), showing(Some(operator.token(name))));
+            let config =
+                PeerConfig { listen: Some(free_address()), keys, credentials, ..daemon(name, peers) };
+            let mut options = PeerOptions::default();
+            options.decider = Some(decider);
+            Peer::start_with(config, options).await.unwrap()
+        };
+        let hub = start("hub", &[], Decider::ThisDaemon).await;
+        let site = start("site", &Vec::from_iter(is_peer.then(|| url(&hub))), Decider::Url(url(&hub))).await;
+        assert!(site.lease("job").await.unwrap().is_none());
+
+        let admin = showing(Some(operator.signs.sign_with(&Grant::default(), Rights::ADMIN).unwrap()));
+        let (route, body) = ("/v1/revocations?here_only=true", br#"{"user":"hub"}"#.to_vec());
+        http::post_json(&admin, &url(&site), route, body, PATIENCE).await.unwrap();
+        let own = site.lease("job").await;
+        assert!(matches!(&own, Err(LeaseError::NoDecider(why)) if why.contains("revoked")), "{own:?}");
+        let bearer = format!("Authorization: Bearer {}", operator.token("ada"));
+        let headers = [bearer.as_str(), "If-None-Match: *"];
+        assert_eq!(
+            send(address(&site), "PUT /v1/doc/secret", &headers, "{}").await.summary(),
+            "409 no_decider"
+        );
+        assert_eq!(hub.status().await.unwrap().documents, 0);
+    }
+}
+
+#[tokio::test]
+async fn a_stranger_is_not_shown_the_claims_of_a_hub() {
+    let operator = Operator::with_public_keys();
+    let hub = operator.hub(free_address(), Some(operator.token("hub"))).await;
+    for proof in ["1".to_owned(), Operator::with_public_keys().token("site").to_string()] {
+        let wants = format!("sync-wants-holder: {proof}");
+        let headers = ["sync-probe: 1", "sync-challenge: x", wants.as_str()];
+        let answer = send(address(&hub), "GET /sync", &headers, "").await;
+        assert_eq!(answer.status, 401);
+        assert!(answer.header("sync-token").is_empty());
     }
 }

@@ -304,6 +304,22 @@ async fn an_unsent_attachment_holds_up_a_log_out_and_a_daemon_gets_time_to_take_
 }
 
 #[tokio::test]
+async fn a_log_out_spares_files_that_only_a_daemon_would_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let own = ["devices.json", "jwks-cache.json", "mesh.json", "quota-owners.jsonl", "revocations.json"];
+    for name in own {
+        std::fs::write(dir.path().join(name), "the app's").unwrap();
+    }
+    let ada = start(dir.path(), Some("ada"), None).await;
+    write(&ada, "notes/a").await;
+    ada.force_log_out().await.unwrap();
+    for name in own {
+        assert_eq!(std::fs::read_to_string(dir.path().join(name)).unwrap(), "the app's", "{name}");
+    }
+    assert!(!dir.path().join("store.redb").exists());
+}
+
+#[tokio::test]
 async fn the_next_start_finishes_a_log_out_and_refuses_a_damaged_list_of_users() {
     let temporary = tempfile::tempdir().unwrap();
     let (dir, list) = (temporary.path(), temporary.path().join("users.json"));

@@ -3,7 +3,8 @@
 //!
 //! A token that a key of the key file has signed is never handed over, because the dialer may have fewer rights. The dialer
 //! sends a *challenge* with its [probe](super::belonging), and the answer has the token with a proof in the place of its
-//! signature. All this happens before the dialer sends its own token.
+//! signature. All this happens before the dialer sends its own token. Outside a mesh, only a daemon that proves its own token
+//! in the probe gets that answer, because it shows the token's claims.
 //!
 //! Any other token can only be checked whole. A member puts it into the answer to the upgrade, if the dialer may write all
 //! documents. A configured peer only names its [`Holder`] there.
@@ -27,8 +28,10 @@ pub(crate) const WANTS_TOKEN: &str = "sync-wants-token";
 pub(crate) const SHOWN: &str = "sync-token";
 /// The header beside a proof, with the address that the proof is for.
 pub(crate) const ADDRESS: &str = "sync-address";
-/// The header of a daemon's probe and upgrade at a configured peer.
+/// The header of a daemon's probe and upgrade at a configured peer. In the probe, it has a proof for [`DIALER`].
 pub(crate) const WANTS_HOLDER: &str = "sync-wants-holder";
+/// The message of a dialer's proof. It differs from every [`message`], so the proof answers no challenge.
+pub(crate) const DIALER: &[u8] = b"dialer";
 /// The header of the answer to that upgrade.
 const HOLDER: &str = "sync-holder";
 
@@ -84,8 +87,12 @@ impl Identity {
     /// Answers the challenge of a probe, if it has one.
     pub fn answer_probe(&self, request: &HeaderMap, response: &mut HeaderMap) {
         let Some(challenge) = request.get(CHALLENGE).and_then(|value| value.to_str().ok()) else { return };
-        let answers = if request.contains_key(WANTS_HOLDER) {
-            self.verifier.has_keys_for(&self.token)
+        let answers = if let Some(proof) = request.get(WANTS_HOLDER) {
+            let is_from_daemon = || {
+                let dialer = self.verifier.check_proof(proof.to_str().unwrap_or_default(), DIALER);
+                dialer.is_ok_and(|dialer| dialer.access().daemon && !dialer.is_withdrawn())
+            };
+            self.verifier.has_keys_for(&self.token) && (self.is_closed_member || is_from_daemon())
         } else {
             self.is_closed_member
         };

@@ -30,6 +30,8 @@ const SHOWS_NO_TOKEN: &str =
 const WITHHOLDS_TOKEN: &str = "it shows no access token, as happens if the dialer's own token is limited";
 const IS_LIMITED: &str = "its access token does not let it write all documents as a daemon";
 const IS_ANOTHER: &str = "another daemon answers at its address";
+/// How long a request waits for the daemon that it is meant for to show its token.
+const IDENTIFY_WITHIN: Duration = Duration::from_secs(3);
 
 /// Why an attempt has failed.
 #[derive(Debug, thiserror::Error)]
@@ -119,19 +121,7 @@ impl Handshake {
         headers.insert(WANTS_HOLDER, HeaderValue::from_static("1"));
 
         if probes {
-            let (challenge, answer) = self.probe_with_challenge(target, headers.clone()).await?;
-            if let Some(shown) = shown_in(&answer) {
-                // A member of release 0.6.0 does not say which address its proof is for.
-                let address = answer.get(ADDRESS).and_then(|it| it.to_str().ok()).unwrap_or(&url);
-                let is_here = Target::parse(address).is_ok_and(|it| it.http_base() == target.http_base());
-                let evidence = match verifier.check_proof(shown, &identity::message(address, &challenge)) {
-                    Ok(_) if is_here => Evidence::Proof,
-                    Ok(_) => Evidence::ProofFromElsewhere,
-                    // Its token may be meant for another daemon that it dials itself, or have expired.
-                    Err(_) => Evidence::Word,
-                };
-                holders.note(&url, verifier.holder_in(shown), evidence);
-            }
+            self.ask_holder(verifier, holders, target, headers.clone()).await?;
         }
         if holders.is_shut_out(&url) {
             return Err(refused(PEER_IS_REVOKED));
@@ -143,6 +133,54 @@ impl Handshake {
         }
         let granted = holders.granted(&url);
         if granted.is_withdrawn() { Err(refused(PEER_IS_REVOKED)) } else { Ok((upgraded, granted)) }
+    }
+
+    /// Probes a configured address, and notes the holder that the daemon there shows.
+    async fn ask_holder(
+        &self,
+        verifier: &dyn Verifier,
+        holders: &Holders,
+        target: &Target,
+        mut headers: HeaderMap,
+    ) -> Result<(), Failure> {
+        let url = target.status().url;
+        let proof =
+            self.token_for(&mut target.clone()).and_then(|own| verifier.prove(&own, identity::DIALER));
+        let proof = proof.and_then(|proof| HeaderValue::try_from(proof).ok());
+        headers.insert(WANTS_HOLDER, proof.unwrap_or(HeaderValue::from_static("1")));
+        let (challenge, answer) = self.probe_with_challenge(target, headers).await?;
+        if let Some(shown) = shown_in(&answer) {
+            // A member of release 0.6.0 does not say which address its proof is for.
+            let address = answer.get(ADDRESS).and_then(|it| it.to_str().ok()).unwrap_or(&url);
+            let is_here = Target::parse(address).is_ok_and(|it| it.http_base() == target.http_base());
+            let evidence = match verifier.check_proof(shown, &identity::message(address, &challenge)) {
+                Ok(_) if is_here => Evidence::Proof,
+                Ok(_) => Evidence::ProofFromElsewhere,
+                // Its token may be meant for another daemon that it dials itself, or have expired.
+                Err(_) => Evidence::Word,
+            };
+            holders.note(&url, verifier.holder_in(shown), evidence);
+        }
+        Ok(())
+    }
+
+    /// Finds out whose token the daemon at an address has, without a link. A daemon that does not answer keeps its record.
+    pub(super) async fn identify(&self, target: &Target) -> Result<(), String> {
+        let Some((verifier, holders)) = self.verifier.as_deref().zip(self.holders.as_ref()) else {
+            return Ok(());
+        };
+        holders.load(&target.status().url).await?;
+        if self.requires_tokens && self.dialer.token().is_some() {
+            let asking = self.ask_holder(verifier, holders, target, HeaderMap::new());
+            let _ = tokio::time::timeout(IDENTIFY_WITHIN, asking).await;
+        }
+        Ok(())
+    }
+
+    /// This daemon's token, or else the one in the target's query. That one is removed from the target.
+    fn token_for(&self, target: &mut Target) -> Option<AccessToken> {
+        let in_query = target.take_parameter("access_token").as_deref().map(AccessToken::from);
+        self.dialer.token().or(in_query)
     }
 
     /// Also returns what the member may do.
@@ -221,8 +259,7 @@ impl Handshake {
 
     /// Returns the headers of the refusal, which is the only right answer to a probe.
     async fn probe(&self, mut target: Target, mut headers: HeaderMap) -> Result<HeaderMap, Failure> {
-        let in_query = target.take_parameter("access_token").as_deref().map(AccessToken::from);
-        let probe = self.dialer.token().or(in_query).as_ref().map(Probe::of);
+        let probe = self.token_for(&mut target).as_ref().map(Probe::of);
         headers.insert(PROBE, HeaderValue::from_static("1"));
         headers.extend(probe.iter().flat_map(|probe| Some((header::AUTHORIZATION, probe.token().bearer()?))));
         match self.upgrade(&target, &headers).await? {

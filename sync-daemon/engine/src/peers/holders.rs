@@ -112,7 +112,10 @@ impl Holders {
         {
             known = serde_json::from_slice(&json).map_err(|error| error.to_string())?;
         }
-        self.remember(url, known);
+        // Another caller may have read it meanwhile, and noted something newer.
+        if self.known(url).is_none() {
+            self.remember(url, known);
+        }
         Ok(())
     }
 

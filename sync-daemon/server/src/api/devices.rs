@@ -51,6 +51,8 @@ struct Joining {
     ticket: String,
     #[serde(default)]
     addresses: Vec<String>,
+    #[serde(default)]
+    here_only: bool,
 }
 
 async fn pair(mut request: Request) -> Response {
@@ -122,7 +124,7 @@ async fn share(mut request: Request) -> Response {
 }
 
 async fn join(mut request: Request) -> Response {
-    let Joining { ticket, addresses } = match request.json(MAX_BODY, &mut BODIES.permit()).await {
+    let Joining { ticket, addresses, here_only } = match request.json(MAX_BODY, &mut BODIES.permit()).await {
         Ok(body) => body,
         Err(refusal) => return *refusal,
     };
@@ -134,7 +136,7 @@ async fn join(mut request: Request) -> Response {
         let ticket =
             addresses.iter().rev().try_fold(ticket, |ticket, address| ticket.with_address(address))?;
         let user = request.granted().ok().and_then(|granted| granted.subject()).cloned();
-        request.services().devices.join(&ticket, user).await
+        request.services().devices.join(&ticket, user, here_only).await
     };
     match joining.await {
         Ok(device) => {

@@ -45,11 +45,15 @@ const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// Runs the handler of a route, unless the request is strong and this daemon does not decide.
 pub(super) async fn handle(route: &Route, request: Request) -> Response {
-    let decider = match is_strong(route, &request).then(|| request.services().leases.authority()) {
-        None | Some(Authority::Local) => return handle_here(route, request).await,
-        Some(_) if request.headers().contains_key(FORWARDED) => Err(NOT_THE_DECIDER),
-        Some(Authority::Nobody(reason)) => Err(reason),
-        Some(Authority::Remote(remote)) => Ok(remote),
+    if !is_strong(route, &request) {
+        return handle_here(route, request).await;
+    }
+    let leases = request.services().leases.clone();
+    let decider = match leases.authority().await {
+        Authority::Local => return handle_here(route, request).await,
+        _ if request.headers().contains_key(FORWARDED) => Err(NOT_THE_DECIDER),
+        Authority::Nobody(reason) => Err(reason),
+        Authority::Remote(remote) => Ok(remote),
     };
     match (authorize(route, &request), decider) {
         (Err(refusal), _) => *refusal,

@@ -37,7 +37,8 @@ pub enum PairError {
     /// No paired device has this name or id.
     #[error("no paired device has that name or id; `sync-daemon status` lists them")]
     Unknown,
-    /// The device was not unpaired, because it might go on syncing through the daemons that the text names.
+    /// The device might go on syncing through the daemons that the text names. It was not unpaired, but a change to what is
+    /// shared with it has been made.
     #[error("{0}")]
     Remains(String),
     /// No open ticket has this id.

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::comparison::Recent;
 use super::device::Device;
 use super::hello::printable;
-use super::sharing::{documents, overlap, patterns};
+use super::sharing::{documents, patterns};
 use super::{Devices, PairError};
 use crate::auth::revocations::{Entry, Target, TokenFacts, linked};
 
@@ -46,6 +46,9 @@ struct Question {
     is_device: bool,
     /// The documents that flow along the path of this question.
     docs: Vec<String>,
+    /// Those among them that a device may still read, so that it does not matter who else passes them on.
+    #[serde(default)]
+    kept: Vec<String>,
     within: Duration,
 }
 
@@ -131,12 +134,24 @@ impl Devices {
         target: &'a Target,
         is_device: bool,
     ) -> BoxFuture<'a, Result<Remains, PairError>> {
+        self.remains_of(target, is_device, Interest::everything(), Interest::default())
+    }
+
+    /// Like [`remains`](Self::remains), for access to those of `docs` that are not `kept`.
+    pub(super) fn remains_of<'a>(
+        &'a self,
+        target: &'a Target,
+        is_device: bool,
+        docs: Interest,
+        kept: Interest,
+    ) -> BoxFuture<'a, Result<Remains, PairError>> {
         Box::pin(async move {
             let mut question = Question {
                 check: platform::new_number(),
                 target: String::new(),
                 is_device,
-                docs: patterns(&Interest::everything()),
+                docs: patterns(&docs),
+                kept: patterns(&kept),
                 within: ANSWER_WITHIN,
             };
             question.target = question.alias_of(target);
@@ -178,8 +193,9 @@ async fn answer(
     let pairing = admitted(&devices).into_iter().find(|device| question.is_about_device(device));
     let mut report = Report::default();
     let config = host.documents.config();
-    let docs = documents(&question.docs);
-    if pairing.as_ref().is_some_and(|device| overlap(&device.record().ours.readable(), &docs)) {
+    let (docs, kept) = (documents(&question.docs), documents(&question.kept));
+    if pairing.as_ref().is_some_and(|device| !kept.includes_all(&device.record().ours.readable().meet(&docs)))
+    {
         report.gaps.push(question.gap(&config.id.to_string(), &config.name, Cause::Paired));
     } else if !question.is_device && !is_revoked && host.authenticator.is_required() {
         report.gaps.push(question.gap(&config.id.to_string(), &config.name, Cause::Accepts));
@@ -272,7 +288,8 @@ async fn ask_all(
     for (link, docs, takes_revocations, if_silent) in ways {
         if asker.is_none_or(|asker| asker.peer().id != link.peer().id) {
             let entries = if takes_revocations { entries.clone() } else { Vec::new() };
-            asking.push(ask(devices, link, Question { docs, ..question.clone() }, entries, if_silent));
+            let kept = patterns(&documents(&question.kept).meet(&documents(&docs)));
+            asking.push(ask(devices, link, Question { docs, kept, ..question.clone() }, entries, if_silent));
         }
     }
     for theirs in join_all(asking).await {

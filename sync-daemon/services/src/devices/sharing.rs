@@ -26,6 +26,8 @@ pub struct SharingChange {
     pub read: Vec<String>,
     /// The documents that the device may read, change and delete.
     pub write: Vec<String>,
+    /// Whether to succeed even if the device may still get withdrawn documents through other daemons.
+    pub here_only: bool,
 }
 
 impl Sharing {

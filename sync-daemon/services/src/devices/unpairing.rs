@@ -1,10 +1,11 @@
-//! Unpairing, which must also stop a device from syncing through third ones.
+//! Unpairing and sharing less, which must also stop a device from syncing through third ones.
 //!
 //! The *ban* that does so is a revocation of the device's whole id. `revoke --device` names the short id, so a new ticket
 //! can lift the one and leave the other.
 
 use std::time::Duration;
 
+use crdt::sync::Interest;
 use futures_util::future::BoxFuture;
 use sync_daemon_engine::status::DeviceStatus;
 
@@ -79,6 +80,24 @@ impl Devices {
         Err(PairError::Remains(format!(
             "{} may still sync through other daemons: {remains}. {next}. To end only this pairing, pass --here-only",
             status.name
+        )))
+    }
+
+    /// Fails if a device may still get documents through others that it could read here `before` a change.
+    pub(super) async fn check_narrowing(&self, device: &Device, before: Interest) -> Result<(), PairError> {
+        let kept = device.record().ours.readable();
+        if kept.includes_all(&before) {
+            return Ok(());
+        }
+        let remains = self.remains_of(&Target::user(&device.id().to_string()), true, before, kept).await?;
+        let remains = [remains.unreached, remains.unconfirmed].concat().join("; ");
+        if remains.is_empty() {
+            return Ok(());
+        }
+        Err(PairError::Remains(format!(
+            "the change is made here, but {} may still get the withdrawn documents through other daemons: {remains}. \
+             Withdraw them there too. To skip this check, pass --here-only",
+            device.status().name
         )))
     }
 

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use sync_daemon_engine::peers::Peers;
 use sync_daemon_engine::store_handle::StoreHandle;
 use sync_daemon_engine::wire::sockets::Sockets;
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::decider::{Authority, Choice};
@@ -20,6 +21,12 @@ use crate::http_client::daemon::DaemonClient;
 const MAX_WAIT: Duration = Duration::from_secs(25);
 /// The pause before a request that has failed is repeated.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// How long it may go unnoticed that a decider without a link has another token.
+const IDENTIFY_EVERY: Duration = Duration::from_secs(10);
+const IS_REVOKED: &str = "the decider's access token or its user has been revoked, so nothing is forwarded to it; \
+     name another daemon in `--decider`";
+const UNIDENTIFIED: &str =
+    "this daemon cannot read from its store whether the decider has been revoked; see its log";
 
 /// The leases of a peer, whoever decides them.
 #[derive(Clone, Debug)]
@@ -33,18 +40,39 @@ pub(super) struct Inner {
     client: DaemonClient,
     store: StoreHandle,
     sockets: Sockets,
+    /// When a remote decider was last asked whose token it has.
+    identified: Mutex<Option<Instant>>,
 }
 
 impl Leases {
     /// Makes the handle. It reaches a remote decider with the dialer of `peers`.
     pub fn new(choice: Choice, role: Role, peers: Peers, store: StoreHandle, sockets: Sockets) -> Self {
         let client = DaemonClient::new(peers.dialer().clone());
-        Leases(Arc::new(Inner { choice, role, peers, client, store, sockets }))
+        Leases(Arc::new(Inner { choice, role, peers, client, store, sockets, identified: Mutex::default() }))
     }
 
     /// Who decides leases, conditional writes and linearizable reads at the moment.
-    pub fn authority(&self) -> Authority {
+    pub async fn authority(&self) -> Authority {
+        if let Choice::Remote(target) = &self.0.choice {
+            // Other requests wait here, so that none overtakes the first answer.
+            let mut identified = self.0.identified.lock().await;
+            if identified.is_none_or(|at| at.elapsed() >= IDENTIFY_EVERY) {
+                if let Err(cause) = Box::pin(self.0.peers.identify(target)).await {
+                    tracing::warn!(cause, "cannot read whose token the decider has");
+                    return Authority::Nobody(UNIDENTIFIED);
+                }
+                *identified = Some(Instant::now());
+            }
+            if self.0.peers.is_revoked_at(target) {
+                return Authority::Nobody(IS_REVOKED);
+            }
+        }
         self.0.choice.authority(self.0.role, &self.0.peers, &self.0.client)
+    }
+
+    /// Whether the [authority](Self::authority) is this daemon or its database.
+    pub fn is_decider(&self) -> bool {
+        matches!(self.0.choice.authority(self.0.role, &self.0.peers, &self.0.client), Authority::Local)
     }
 
     /// Runs an operation in this peer's store. A wait for a lease ends when the peer is about to stop, or the caller
@@ -103,7 +131,7 @@ impl LeaseClient {
                         .ok_or(LeaseError::Stopped)?,
                 ),
             };
-            match leases.authority() {
+            match leases.authority().await {
                 Authority::Local => leases.decide(name, operation, || false).await,
                 Authority::Remote(remote) => remote.run(name, operation).await,
                 Authority::Nobody(reason) => Err(LeaseError::NoDecider(reason.to_owned())),

@@ -381,12 +381,21 @@ pub fn create_directory(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a file in a data directory is one that we write. A prefix such as `store.` would also match an app's `store.js`.
-pub fn is_ours(name: &str) -> bool {
-    let name = name.split_once(".damaged-").map_or(name, |(original, _)| original);
-    [TABLES, TEMPORARY, READY, REBUILD, VERIFY, ACCEPT].contains(&name)
-        || LOG_FILES.contains(&name)
-        || BESIDE.contains(&name)
+/// Whether a file belongs to the store, which is all that a client writes for a user. A prefix such as `store.` would also
+/// match an app's `store.js`.
+pub fn is_store_file(name: &str) -> bool {
+    let name = without_damage_suffix(name);
+    [TABLES, TEMPORARY, READY, REBUILD, VERIFY, ACCEPT].contains(&name) || LOG_FILES.contains(&name)
+}
+
+fn without_damage_suffix(name: &str) -> &str {
+    name.split_once(".damaged-").map_or(name, |(original, _)| original)
+}
+
+/// Whether a file in a data directory has a name that a daemon or a client writes.
+fn is_ours(name: &str) -> bool {
+    is_store_file(name)
+        || BESIDE.contains(&without_damage_suffix(name))
         || [USERS_FILE, USERS].contains(&name)
         || name.starts_with("jwks-cache")
 }

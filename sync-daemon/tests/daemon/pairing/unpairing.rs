@@ -110,3 +110,26 @@ async fn a_device_that_leaves_does_not_cut_the_others_apart() {
     laptop.unpair("desktop").await.unwrap();
     assert_shut_out(&server, &desktop, &laptop).await;
 }
+
+#[tokio::test]
+async fn sharing_less_is_done_here_and_names_the_paths_that_remain() {
+    let [server, desktop, laptop] = triangle(None).await;
+    let share = async |at: &Peer, change: &[&str]| {
+        program(&[&["share", "laptop"], change].concat()).to(address(at)).run().await
+    };
+    let narrow = ["--withdraw", "*", "--write", "photos/*"];
+    share(&server, &narrow).await.fails(1, "desktop is paired with the device");
+    assert!(server.devices().iter().any(|it| it.name == "laptop" && it.write == ["photos/*"]));
+    // What the laptop keeps may pass through the server.
+    share(&desktop, &narrow).await.says(0, "photos/*");
+    assert_shut_out(&server, &desktop, &laptop).await;
+    share(&server, &["--withdraw", "photos/*", "--here-only"]).await.says(0, "laptop may");
+}
+
+#[tokio::test]
+async fn a_narrower_ticket_names_the_paths_that_remain() {
+    let [server, _desktop, laptop] = triangle(None).await;
+    let ticket = server.pair(&writing("photos/*")).await.unwrap();
+    assert_refused(laptop.join(&ticket).await, "desktop is paired with the device");
+    assert!(laptop.devices().iter().any(|it| it.name == "server" && it.write == ["photos/*"]));
+}

@@ -128,7 +128,8 @@ pub(crate) fn public_key(args: &PublicKeyArgs) -> anyhow::Result<u8> {
             args.keys.display()
         );
     };
-    outln!("# Public keys, which verify access tokens and cannot sign any\n{lines}")?;
+    outln!("# Public keys, which verify access tokens and cannot sign any")?;
+    lines.lines().try_for_each(|line| outln!("{line}"))?;
     Ok(super::SUCCESS)
 }
 

@@ -84,6 +84,9 @@ pub(super) struct JoinArgs {
     /// Also look for the other device here, such as at a forwarded port. Can be repeated
     #[arg(long = "address", value_name = "HOST:PORT", value_parser = sync_daemon::internal::check_device_address)]
     addresses: Vec<String>,
+    /// Succeed even if the ticket shares less than before, and the rest may still pass through other daemons
+    #[arg(long)]
+    here_only: bool,
     #[command(flatten)]
     options: Options,
 }
@@ -106,6 +109,9 @@ pub(super) struct ShareArgs {
     /// Stop sharing these documents. Both sides keep their copies. Can be repeated
     #[arg(long, value_name = "PATTERN", value_parser = pattern, value_delimiter = ',', group = "change")]
     withdraw: Vec<String>,
+    /// Succeed even if the device may still get the withdrawn documents through other daemons
+    #[arg(long)]
+    here_only: bool,
     #[command(flatten)]
     options: Options,
 }
@@ -216,7 +222,7 @@ fn show_qr_code(ticket: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Result<()> {
+async fn join(JoinArgs { ticket, addresses, here_only, options }: JoinArgs) -> anyhow::Result<()> {
     // A ticket that a mail program has wrapped arrives as several arguments.
     let mut text = ticket.concat();
     if text == "-" {
@@ -224,7 +230,7 @@ async fn join(JoinArgs { ticket, addresses, options }: JoinArgs) -> anyhow::Resu
     }
     let ticket: Ticket = text.parse()?;
     let before = paired(&options.client).await?;
-    let body = json!({ "ticket": ticket.to_string(), "addresses": addresses });
+    let body = scoped(json!({ "ticket": ticket.to_string(), "addresses": addresses }), here_only);
     let answer = options
         .client
         .send_json(Method::POST, ROUTE, &body, options.client.timeout().max(JOIN_TIMEOUT))
@@ -256,10 +262,15 @@ pub(super) async fn paired(client: &Client) -> anyhow::Result<Vec<DeviceStatus>>
     Ok(serde_json::from_str::<Paired>(&list).unwrap_or_default().devices)
 }
 
-async fn share(ShareArgs { device, read, write, withdraw, options }: ShareArgs) -> anyhow::Result<()> {
+async fn share(
+    ShareArgs { device, read, write, withdraw, here_only, options }: ShareArgs,
+) -> anyhow::Result<()> {
     let path = format!("{ROUTE}?device={}", http::encode_percent(&device));
-    let body = json!({ "read": read, "write": write, "withdraw": withdraw });
-    let answer = options.client.send_json(Method::PATCH, &path, &body, options.client.timeout()).await?;
+    let body = scoped(json!({ "read": read, "write": write, "withdraw": withdraw }), here_only);
+    let answer = options
+        .client
+        .send_json(Method::PATCH, &path, &body, options.client.timeout().max(CHECK_TIMEOUT))
+        .await?;
     let Some(Changed { device, saved, .. }) = options.read(answer)? else { return Ok(()) };
     outln!("{} may {} here", device.name, describe_grant(&device.read, &device.write))?;
     show_open_steps(&device)?;
@@ -280,6 +291,14 @@ async fn unpair(UnpairArgs { device, here_only, options }: UnpairArgs) -> anyhow
     }
     errln!("note: it keeps the documents that it has");
     Ok(())
+}
+
+/// Adds `here_only` to a request only if it is set, because a daemon of release 0.6.0 refuses the field.
+fn scoped(mut body: serde_json::Value, here_only: bool) -> serde_json::Value {
+    if here_only {
+        body["here_only"] = true.into();
+    }
+    body
 }
 
 /// People put a space after the commas of a list.
