@@ -36,6 +36,7 @@ mod layout;
 mod lines;
 mod node;
 mod order;
+mod outdated;
 mod outline;
 mod pieces;
 mod placeholders;
@@ -60,6 +61,7 @@ use crate::value::Value;
 use crate::value::pointer::keys_of;
 use edit::Edit;
 pub(crate) use erasure::spare_structure;
+pub(crate) use outdated::{changes_attribute, copies_attributes, outdated_copies};
 use view::View;
 
 pub use error::BlocksError;

@@ -716,3 +716,65 @@ fn an_item_with_bare_text_leaves_the_other_items_alone() {
         assert!(!doc.has_blocks_in_text("body"));
     }
 }
+
+/// A page with each kind of node that has attributes, whose strings end with a number for that node.
+fn page_with_attributes(numbers: [u8; 5]) -> Json {
+    let attrs = |node: usize| json!({"src": format!("secret-{node}-{}.", numbers[node]), "width": 3});
+    let text = json!({"type": "text", "text": "caption"});
+    let inner = with_attrs(node("details", [p("one"), p("two")]), attrs(4));
+    node(
+        "doc",
+        [
+            node("paragraph", [text.clone(), with_attrs(node("image", []), attrs(0))]),
+            with_attrs(node("picture", []), attrs(1)),
+            with_attrs(node("figure", [text]), attrs(2)),
+            with_attrs(node("callout", [p("first"), inner]), attrs(3)),
+        ],
+    )
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    /// A daemon removes dead marks for its readers at any time, and the writer hears of that at any later time.
+    #[test]
+    fn an_overwritten_attribute_is_erased_and_can_still_be_undone(
+        steps in prop::collection::vec((prop::option::of(0..5_usize), any::<bool>()), 1..12),
+    ) {
+        let (mut ada, mut daemon) = (replica(1), replica(2));
+        let mut states = vec![[0; 5]];
+        set(&mut ada, &page_with_attributes(states[0]));
+        let mut undo = UndoManager::new(&mut ada, UndoOptions::default());
+        for (number, (changed, hears)) in (1..).zip(steps) {
+            let now = u64::from(number) * 10_000;
+            if let Some(node) = changed {
+                let mut next = states[states.len() - 1];
+                next[node] = number;
+                states.push(next);
+                ada.transact(now, |tx| tx.text("body").set_blocks(&page_with_attributes(next))).unwrap();
+            } else if states.len() > 1 {
+                states.pop();
+                undo.undo(&mut ada, now);
+            }
+            daemon.merge(&ada).unwrap();
+            daemon.remove_dead_marks();
+            prop_assert_eq!(daemon.remove_dead_marks(), 0);
+            if hears {
+                ada.merge(&daemon).unwrap();
+            }
+
+            let state = states[states.len() - 1];
+            for doc in [&ada, &daemon] {
+                prop_assert_eq!(outline(&doc.blocks("body").unwrap()), outline(&page_with_attributes(state)));
+            }
+            let mut later = daemon.fork(ReplicaId::from_u128(3));
+            later.transact(now, |tx| tx.put("later", true));
+            // A part of a document is not compressed.
+            let sent = later.concealed_delta(&Default::default(), daemon.version()).body;
+            for (node, old) in (0..5).flat_map(|node| (0..=number).map(move |old| (node, old))) {
+                let is_sent = String::from_utf8_lossy(&sent).contains(&format!("secret-{node}-{old}."));
+                prop_assert_eq!(is_sent, state[node] == old, "value {} of node {}", old, node);
+            }
+        }
+    }
+}

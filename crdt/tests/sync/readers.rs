@@ -118,7 +118,7 @@ impl World {
 
     fn word(&mut self) -> String {
         let number = self.next();
-        format!("{}{number:05}Z", if self.is_ascii || number % 3 == 0 { ' ' } else { '€' })
+        format!("{}{number:05}Z", if self.is_ascii || number.is_multiple_of(3) { ' ' } else { '€' })
     }
 
     fn add(&mut self, sort: Sort) -> usize {
@@ -266,7 +266,7 @@ impl Edit {
             Edit::Delete => tx.text(text).delete(range),
             Edit::Link => tx.text(text).mark(range, "link", new[0].as_str(), Expand::None),
             Edit::Put => tx.put(&key, new[0].as_str()),
-            Edit::Remove | Edit::Undo => _ = tx.delete(&key),
+            Edit::Remove | Edit::Undo => tx.delete(&key),
         }
     }
 }

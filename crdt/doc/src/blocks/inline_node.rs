@@ -24,10 +24,10 @@ use crate::api::read::spans::Attributes;
 use crate::graph::derived::hash;
 use tokens::Tokens;
 
-const BASE: &str = "$node.base";
-const ATTR: &str = "$node.attrs.";
+pub(super) const BASE: &str = "$node.base";
+pub(super) const ATTR: &str = "$node.attrs.";
 const EDITS: &str = "$node.content.";
-const COPY: &str = "$copy";
+pub(super) const COPY: &str = "$copy";
 
 /// How a mark of an inline node is written.
 #[derive(Clone, Copy, PartialEq, Debug)]

@@ -2,7 +2,8 @@
 //!
 //! Deleted characters are erased without an event, because nothing can show them again. A late edit can still insert text
 //! under a dead mark, so replicas would differ if only some of them dropped it. Its removal is therefore an ordinary edit.
-//! The same holds for the records in the trash, which a late edit can still restore.
+//! The same holds for the records in the trash, which a late edit can still restore, and for the copies of overwritten
+//! attributes in the marks of blocks.
 
 use std::sync::Arc;
 
@@ -13,10 +14,15 @@ use crdt_core::{Dot, Replicated, Span, VersionVector};
 
 use crate::api::doc::Doc;
 #[cfg(feature = "json")]
-use crate::blocks::spare_structure;
+use crate::blocks::{changes_attribute, copies_attributes, outdated_copies, spare_structure};
 use crate::state::marks::{Index, Mark, MarkEntry, Placed, Rank, pieces};
 use crate::state::path::Path;
 use crate::text::{Cursor, Side, Text};
+#[cfg(not(feature = "json"))]
+use without_blocks::{changes_attribute, copies_attributes, outdated_copies, spare_structure};
+
+/// A text, its dead marks, and its outdated marks with their replacements.
+type Found = (Path, Vec<MarkEntry>, Vec<(MarkEntry, Mark)>);
 
 impl Doc {
     /// Removes the links, images and other marks with data that format only text which events in `before` deleted. Returns how
@@ -49,14 +55,21 @@ impl Doc {
 
     fn remove_marks_dead_at(&mut self, before: &VersionVector, now_ms: u64) -> usize {
         let dead = self.dead_marks(before);
-        let count: usize = dead.iter().map(|(_, marks)| marks.len()).sum();
+        let count: usize = dead.iter().map(|(_, dead, outdated)| dead.len() + outdated.len()).sum();
         if count == 0 {
             return 0;
         }
         self.transact(now_ms, |tx| {
-            for (path, marks) in dead {
+            for (path, dead, outdated) in dead {
                 // The text may be under a deleted key, whose present value is another one.
-                tx.place(&Path::default()).at(&path).into_text().remove_marks(marks);
+                let mut root = tx.place(&Path::default());
+                let mut text = root.at(&path).into_text();
+                if !dead.is_empty() {
+                    text.remove_marks(dead);
+                }
+                for (old, new) in outdated {
+                    text.add_mark(new, vec![old]);
+                }
             }
         });
         count
@@ -82,16 +95,22 @@ impl Doc {
             // A part of the document would decode all values, not only the marks.
             let mut texts = state.marked_texts().filter_map(marked);
             return texts.any(|(text, index)| {
-                index
-                    .iter()
-                    .filter_map(|entry| Placed::new(entry, text))
-                    .any(|placed| may_be_dead(placed, text, index))
+                index.iter().any(|(_, mark)| changes_attribute(mark))
+                    || index
+                        .iter()
+                        .filter_map(|entry| Placed::new(entry, text))
+                        .any(|placed| may_be_dead(placed, text, index))
             });
         }
         let written = state.nodes().fragment(&events);
         let has_written = written.marks().into_iter().any(|(path, marks)| {
             let Some((text, index)) = marked(&path) else { return false };
-            marks.all().into_iter().any(|entry| {
+            let marks = Vec::from_iter(marks.all());
+            let has = |kind: fn(&Mark) -> bool| marks.iter().any(|(_, mark)| kind(mark));
+            if has(changes_attribute) && (or_killed || has(copies_attributes)) {
+                return true;
+            }
+            marks.into_iter().any(|entry| {
                 let Some(new) = Placed::new(&entry, text) else { return false };
                 let mut rivals =
                     or_killed.then(|| index.between(new.start, new.end, text)).into_iter().flatten();
@@ -109,7 +128,7 @@ impl Doc {
         has_written || or_killed && state.texts().touched_by(spans).iter().any(has_deleted_under_mark)
     }
 
-    fn dead_marks(&self, before: &VersionVector) -> Vec<(Path, Vec<MarkEntry>)> {
+    fn dead_marks(&self, before: &VersionVector) -> Vec<Found> {
         let mut all = Vec::new();
         if !self.state().may_have_marks() {
             return all;
@@ -118,8 +137,11 @@ impl Doc {
         for (path, text) in self.state().texts().iter() {
             let Some(index) = self.state().marks_of(&path) else { continue };
             let dead = dead_marks_in(text, index, before, &recent);
-            if !dead.is_empty() {
-                all.push((path, dead));
+            let mut outdated = outdated_copies(text, index, before);
+            let removed: SortedSet<Dot> = dead.iter().map(|(event, _)| *event).collect();
+            outdated.retain(|((event, _), _)| !removed.contains(event));
+            if !dead.is_empty() || !outdated.is_empty() {
+                all.push((path, dead, outdated));
             }
         }
         all
@@ -207,6 +229,20 @@ fn places_deleted_by(text: &Text, events: &[Span]) -> Vec<Rank> {
 
 /// This build cannot read blocks, so it leaves all their marks.
 #[cfg(not(feature = "json"))]
-fn spare_structure(dead: &mut Vec<MarkEntry>, _live: &[&Mark]) {
-    dead.retain(|(_, mark)| !mark.key.starts_with('$'));
+mod without_blocks {
+    use super::{Index, Mark, MarkEntry, Text, VersionVector};
+
+    pub(super) fn spare_structure(dead: &mut Vec<MarkEntry>, _live: &[&Mark]) {
+        dead.retain(|(_, mark)| !mark.key.starts_with('$'));
+    }
+
+    pub(super) fn changes_attribute(_: &Mark) -> bool {
+        false
+    }
+
+    pub(super) use changes_attribute as copies_attributes;
+
+    pub(super) fn outdated_copies(_: &Text, _: &Index, _: &VersionVector) -> Vec<(MarkEntry, Mark)> {
+        Vec::new()
+    }
 }

@@ -229,7 +229,7 @@ impl TextMut<'_> {
     }
 
     /// Adds a mark, and ends others. It records no inverse.
-    pub(super) fn add_mark(&mut self, mark: Mark, ended: Vec<MarkEntry>) {
+    pub(crate) fn add_mark(&mut self, mark: Mark, ended: Vec<MarkEntry>) {
         // An index that is built after the write would have the new mark twice.
         self.edit.state.mark_index_mut(self.node);
         let mark = Arc::new(mark);
