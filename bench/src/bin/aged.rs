@@ -1,6 +1,7 @@
 //! Compares a board and a text that have been in use for a year, with Loro and yrs.
 //!
-//! An argument sets another number of years. `docs/benchmarks.md` describes the method.
+//! It also compares an app's first download with one that has the deleted text. An argument sets another number of years.
+//! `docs/benchmarks.md` describes the method.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -19,8 +20,8 @@ fn main() {
     println!("| After {writers} writers | `crdt` | Loro | yrs |\n|---|---:|---:|---:|");
     let lives =
         [("Board", board(writers, false)), ("Declared board", board(writers, true)), ("Text", text(writers))];
-    for (name, visits) in lives {
-        let results = [run::<crdt::Doc>(&visits), run::<loro::LoroDoc>(&visits), run::<yrs::Doc>(&visits)];
+    for (name, visits) in &lives {
+        let results = [run::<crdt::Doc>(visits), run::<loro::LoroDoc>(visits), run::<yrs::Doc>(visits)];
         for (_, content) in &results {
             assert!(*content == results[0].1, "the libraries end with different content");
         }
@@ -30,6 +31,19 @@ fn main() {
             println!("| {name}: {title} | {} |", figures.map(|figure| cell(figure, best)).join(" | "));
         }
     }
+    println!("\n| First download, over one with the deleted text | bytes | time |\n|---|---:|---:|");
+    for (name, visits) in &lives {
+        let [bytes, time] = download::ratios(&aged::<crdt::Doc>(visits, &mut Dice(1)));
+        println!("| {name} | {bytes:.2} | {time:.2} |");
+    }
+}
+
+fn aged<R: Replica>(visits: &[Vec<Edit>], ids: &mut Dice) -> R {
+    let mut old = R::empty();
+    for (visit, edits) in visits.iter().enumerate() {
+        old.visit(ids, visit, edits);
+    }
+    old
 }
 
 fn cell(figure: f64, best: f64) -> String {
@@ -42,12 +56,7 @@ fn cell(figure: f64, best: f64) -> String {
 fn run<R: Replica>(visits: &[Vec<Edit>]) -> ([f64; 4], Json) {
     let (last, earlier) = visits.split_last().unwrap();
     let mut ids = Dice(1);
-    let mut old = R::empty();
-    for (visit, edits) in earlier.iter().enumerate() {
-        old.visit(&mut ids, visit, edits);
-    }
-    let file = old.file();
-    drop(old);
+    let file = aged::<R>(earlier, &mut ids).file();
 
     let mut saved = Vec::new();
     let mut runs = [(); RUNS].map(|()| {
@@ -308,6 +317,55 @@ mod with_crdt {
             let cards = all["cards"].as_array().cloned().unwrap_or_default();
             json!([cards, all["text"].as_str().unwrap_or_default()])
         }
+    }
+}
+
+/// A daemon loads the document from its store and encodes it, and an app decodes that, reads all content and saves it.
+mod download {
+    use std::hint::black_box;
+    use std::time::Instant;
+
+    use crdt::{Delta, Doc, ReplicaId, Replicated};
+
+    use super::RUNS;
+
+    fn open(bytes: &[u8]) -> Doc {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        doc.apply_stored(&Delta::from_bytes(bytes).unwrap()).unwrap();
+        doc
+    }
+
+    fn receive(delta: &Delta) -> usize {
+        let bytes = delta.to_bytes();
+        let doc = open(&bytes);
+        black_box((doc.value(), doc.save_quickly()));
+        bytes.len()
+    }
+
+    // Callgrind finds these two by their names.
+    #[inline(never)]
+    fn whole(stored: &[u8]) -> usize {
+        receive(&open(stored).compact_delta(true))
+    }
+
+    #[inline(never)]
+    fn concealed(stored: &[u8]) -> usize {
+        receive(&open(stored).concealed_compact_delta().unwrap())
+    }
+
+    /// The bytes and the time without the deleted text, over those with it.
+    pub(super) fn ratios(doc: &Doc) -> [f64; 2] {
+        let stored = doc.compact_delta(true).to_bytes();
+        let [whole, concealed] = [whole, concealed].map(|download| {
+            let mut runs = [(); RUNS].map(|()| {
+                let start = Instant::now();
+                let bytes = download(&stored);
+                (start.elapsed(), bytes)
+            });
+            runs.sort();
+            runs[RUNS / 2]
+        });
+        [concealed.1 as f64 / whole.1 as f64, concealed.0.div_duration_f64(whole.0)]
     }
 }
 
