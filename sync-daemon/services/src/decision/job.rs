@@ -245,7 +245,8 @@ impl Job {
         let is_new = built.is_some();
         driver.expect_slow_if_large(&id);
         // Any other edit of a Yjs document than an update begins by ordering all its items.
-        if self.edit.is_slow() || kind == Kind::YJS && self.edit.update().is_none() {
+        let is_update = self.edit.update().is_some();
+        if self.edit.is_slow() || kind == Kind::YJS && !is_update {
             driver.expect_slow(&id);
         }
         let edit = move |doc: &mut AnyDoc| {
@@ -268,7 +269,8 @@ impl Job {
             let _ = reply.send((receipt, self));
             ((), publish)
         };
-        driver.edit(now, &id, kind, edit, answer)?;
+        let run = if is_update { Driver::merge } else { Driver::edit };
+        run(driver, now, &id, kind, edit, answer)?;
         if is_new && driver.has_store() {
             driver.node.evict_early(&id);
         }

@@ -89,7 +89,21 @@ impl Driver {
         edit: impl FnOnce(&mut AnyDoc) -> (R, Publish) + Send + 'static,
         answer: oneshot::Sender<Result<R, PeerError>>,
     ) -> Result<(), OpenError> {
-        self.run_edit(now, id, kind, Edit::new(edit, answer))
+        self.open_for_edit(now, id, kind)?;
+        self.run_edit(now, id, Edit::new(edit, answer))
+    }
+
+    /// Like [`edit`](Self::edit), for edits that have been made elsewhere, as in an import. Their document may have any name.
+    pub fn merge<R: Send + 'static>(
+        &mut self,
+        now: Millis,
+        id: &DocId,
+        kind: Kind,
+        merge: impl FnOnce(&mut AnyDoc) -> (R, Publish) + Send + 'static,
+        answer: oneshot::Sender<Result<R, PeerError>>,
+    ) -> Result<(), OpenError> {
+        self.node.edit(now, id, kind, |_| ())?;
+        self.run_edit(now, id, Edit::new(merge, answer))
     }
 
     /// Checks that a document may be edited here, and creates it if needed. Links still bring documents of any name,
@@ -102,8 +116,7 @@ impl Driver {
         self.node.edit(now, id, kind, |_| ())
     }
 
-    fn run_edit(&mut self, now: Millis, id: &DocId, kind: Kind, edit: Edit) -> Result<(), OpenError> {
-        self.open_for_edit(now, id, kind)?;
+    fn run_edit(&mut self, now: Millis, id: &DocId, edit: Edit) -> Result<(), OpenError> {
         let offloaded = self.node.offload(id).ok_or(OpenError::Parked)?;
         let has_store = self.has_store();
         self.run_or_offload(now, offloaded, false, Box::new(move |offloaded| edit.run(offloaded, has_store)));
