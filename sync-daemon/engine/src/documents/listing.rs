@@ -149,6 +149,8 @@ impl Documents {
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Store`] if the index cannot be read.
     pub async fn list_docs(&self, query: &DocQuery) -> Result<DocPage, PeerError> {
+        // The store outlasts the lanes, but an app whose user has been replaced must not list its names.
+        self.lanes().run(0, |_, _| ()).await?;
         self.list_docs_within(&Interest::everything(), query).await
     }
 

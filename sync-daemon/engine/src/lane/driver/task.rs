@@ -63,7 +63,11 @@ impl LaneTask {
             let began = Instant::now();
             let turn = self.driver.lock().take_turn(command, &mut commands, began);
             if turn.is_break() {
-                return self.stop().await;
+                self.stop().await;
+                // A command that is sent while the receiver is being dropped would stay queued, and its caller wait for ever.
+                commands.close();
+                while commands.recv().await.is_some() {}
+                return;
             }
             self.flush(haste).await;
             if began.elapsed() >= BURST_TIME {
