@@ -190,6 +190,7 @@ impl Peer {
     /// [`Event::TurnedAway`] then tells the app to fetch a new one.
     pub fn set_access_token(&self, token: Option<AccessToken>) {
         self.0.engine.peers().dialer().set_token(token);
+        self.0.engine.peers().announce_holder();
     }
 
     /// Applies the `peers`, `credentials`, `origins` and `hosts` of a configuration, and reads the files of the

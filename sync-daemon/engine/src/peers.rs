@@ -258,7 +258,8 @@ impl Peers {
         self.announce_holder();
     }
 
-    fn announce_holder(&self) {
+    /// Tells the daemons that have dialed this one whose token it has now.
+    pub fn announce_holder(&self) {
         // An app may set its token on a thread without a runtime, and nobody dials it.
         if let Some((identity, runtime)) = self.identity().zip(tokio::runtime::Handle::try_current().ok()) {
             runtime.spawn(holders::announce(identity, self.0.lanes.neighbours().clone()));
