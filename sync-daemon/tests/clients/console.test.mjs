@@ -255,9 +255,7 @@ test('versions are saved, viewed, compared and restored', async t => {
   await look(page, 'versions-confirm')
   await page.getByRole('button', { name: 'Cancel' }).click()
   const reader = await signIn({ read: ['*'] })
-  await click(reader, 'Draft', 'Restore')
-  await reader.locator('#restore').click()
-  await sees(reader, '#versions-result.bad', /may read/)
+  await sees(reader, '#versions', /the right to write/)
   assert.equal(root.get('plan'), 'We stay at home.')
 
   await click(page, 'Draft', 'Restore')

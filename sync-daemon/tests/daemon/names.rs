@@ -31,8 +31,13 @@ async fn only_a_name_that_a_proxy_keeps_can_be_created() {
             _ => None,
         }));
         let is_kept = kept.join("/") == name;
-        let reply =
-            send(address(&peer), &format!("PUT {}", encode_percent(&name)), &[JSON], r#"{"x":1}"#).await;
+        let reply = send(
+            address(&peer),
+            &format!("PUT /v1/doc/{}", encode_percent(&name).replace('/', "%2F")),
+            &[JSON],
+            r#"{"x":1}"#,
+        )
+        .await;
         assert_eq!(reply.summary() == "400 invalid_name", !is_kept, "{name}: {}", reply.text());
         let edited = peer.transact(&id(&name), |tx| tx.put("y", 1)).await;
         assert_eq!(matches!(edited, Err(PeerError::Open(OpenError::AmbiguousName))), !is_kept, "{name}");

@@ -17,8 +17,6 @@ use crate::support::{
 
 /// The characters of a secret. Texts consist of whole secrets, so an edit at a multiple of this splits none.
 const WIDTH: usize = 10;
-/// A delta with this many events is not compressed.
-const PLAIN_EVENTS: u64 = 100;
 const WRITERS: usize = 3;
 const ROUNDS: usize = 4;
 
@@ -46,14 +44,10 @@ async fn shown_at(peer: &Peer) -> Secrets {
 
 /// The secrets in all events of a document, including those of deleted text.
 fn decoded(doc: &Doc) -> Secrets {
-    let (mut found, mut since) = (Secrets::new(), VersionVector::new());
-    while !since.covers(doc.version()) {
-        let until = doc.step(&since, PLAIN_EVENTS);
-        assert!(!since.covers(&until));
-        found.extend(secrets_in(&doc.delta_between(&since, &until).body));
-        since.merge(&until);
-    }
-    found
+    // A delta that stops short of the document's version is never a snapshot, so nothing in it is compressed.
+    let mut later = doc.fork(ReplicaId::from_u128(2));
+    later.transact(0, |tx| tx.put("later", true));
+    secrets_in(&later.delta_or_snapshot(&VersionVector::new(), doc.version()).body)
 }
 
 fn viewer() -> Grant {

@@ -132,11 +132,11 @@ async fn a_hub_is_known_by_its_new_token_once_it_has_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_forwarded_to_a_revoked_decider() {
     for is_peer in [true, false] {
-        let operator = Operator::with_public_keys();
+        let (operator, dir) = (Operator::with_public_keys(), tempfile::tempdir().unwrap());
         let start = async |name: &str, peers: &[String], decider: Decider| {
             let (keys, credentials) = (Some(operator.verifies.clone()), showing(Some(operator.token(name))));
-            let config =
-                PeerConfig { listen: Some(free_address()), keys, credentials, ..daemon(name, peers) };
+            let (listen, data_dir) = (Some(free_address()), Some(dir.path().join(name)));
+            let config = PeerConfig { listen, data_dir, keys, credentials, ..daemon(name, peers) };
             let mut options = PeerOptions::default();
             options.decider = Some(decider);
             Peer::start_with(config, options).await.unwrap()

@@ -39,7 +39,7 @@ async fn page_through(peer: &Peer, credentials: &Credentials, query: &str) -> (V
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_have_every_readable_name_once_and_in_order() {
     let odd =
-        ["a", "a b+c&d=%41", "a/", "a0", "menu", "menu/today", "Über/ß", "z\u{10ffff}"].map(str::to_owned);
+        ["a", "a b+c&d=%41", "a/ ", "a0", "menu", "menu/today", "Über/ß", "z\u{10ffff}"].map(str::to_owned);
     let numbered = (0..60).map(|n| format!("{}/{n}", ["a", "b", "secret"][n % 3]));
     let all: Vec<String> = odd.into_iter().chain(numbered).collect();
     let dir = tempfile::tempdir().unwrap();
