@@ -16,12 +16,12 @@ pub use crdt_doc::internal::{
     IdScope, Passage, Reading, ShapeRule, UNASSIGNED_IDS, ValueReader, block_id, change_structs, diff_lines,
     is_other_record, match_passages, merge_readings, record_id,
 };
-#[cfg(feature = "sync")]
-#[doc(no_inline)]
-pub use crdt_sync::internal::ReaderPolicy;
 #[cfg(feature = "yjs")]
 #[doc(no_inline)]
 pub use crdt_interop::internal::edit;
 #[cfg(feature = "automerge")]
 #[doc(no_inline)]
 pub use crdt_interop::internal::{SHARED_ACTOR_ID, with_formatting};
+#[cfg(feature = "sync")]
+#[doc(no_inline)]
+pub use crdt_sync::internal::ReaderPolicy;

@@ -84,7 +84,7 @@ for (const [naming, userOf] of [['their subjects', subject => subject], ['other 
       await Promise.all([...docs, notes].map(it => it?.close()))
     }
 
-    for (const _ of range(SESSIONS)) {
+    for (let session = 0; session < SESSIONS; session++) {
       await useDevice(random.pick(SUBJECTS), random.pick(Object.keys(kinds)), !random.oneIn(3), random.oneIn(2))
       if (random.oneIn(4)) device.directory = await restarted(t, device.directory)
     }

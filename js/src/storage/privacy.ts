@@ -64,5 +64,9 @@ async function tighten(path: string): Promise<void> {
 /** Unlike `chmod`, it does not follow a link that has taken the place of the file meanwhile. */
 async function setMode(path: string, mode: number): Promise<void> {
   const file = await unlessMissing(open(path, constants.O_RDONLY | constants.O_NOFOLLOW))
-  await file?.chmod(mode).finally(() => file.close())
+  try {
+    await file?.chmod(mode)
+  } finally {
+    await file?.close()
+  }
 }

@@ -31,9 +31,10 @@ impl Operator {
 
     async fn hub(&self, listen: SocketAddr, token: Option<AccessToken>) -> Peer {
         let (keys, credentials) = (Some(self.verifies.clone()), showing(token));
-        Peer::start(PeerConfig { listen: Some(listen), keys, credentials, ..daemon("hub", &[]) })
-            .await
-            .unwrap()
+        // A process that another test is just starting can hold the previous hub's socket for a moment.
+        until("the port is free", async || tokio::net::TcpStream::connect(listen).await.is_err()).await;
+        let config = PeerConfig { listen: Some(listen), keys, credentials, ..daemon("hub", &[]) };
+        Peer::start(config).await.unwrap()
     }
 
     async fn revoke(&self, at: &Peer, what: Value) {

@@ -132,10 +132,18 @@ async fn every_name_gets_a_file_of_its_own_inside_the_folder_and_comes_back() {
             );
         }
         let new = scratch.start(&format!("new-{format}")).await;
-        let text = scratch.run(&url(&new), &["import", &out], 1).await;
-        assert_says(&text, &["27 imported", "7 failed", "-> a//b: ", "segment"]);
         let mut imported = expected.clone();
-        imported.as_object_mut().unwrap().retain(|name, _| !id(name).is_ambiguous());
+        if format == "native" {
+            assert_says(
+                &scratch.run(&url(&new), &["import", &out], 0).await,
+                &["34 documents: 34 imported\n"],
+            );
+        } else {
+            // JSON makes new documents, which cannot have ambiguous names.
+            let text = scratch.run(&url(&new), &["import", &out], 1).await;
+            assert_says(&text, &["27 imported", "7 failed", "-> a//b: ", "segment"]);
+            imported.as_object_mut().unwrap().retain(|name, _| !id(name).is_ambiguous());
+        }
         assert_eq!(values(&new).await, imported);
     }
 }
