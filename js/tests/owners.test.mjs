@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { newKeys } from '../../sync-daemon/tests/clients/support/daemon.mjs'
 import { Random } from '../../sync-daemon/tests/clients/support/random.mjs'
-import { Backend, eventually, newDirectory, openDoc, openNotes, range, restarted, test } from './support/devices.mjs'
+import { Backend, eventually, newDirectory, openDoc, openNotes, restarted, test } from './support/devices.mjs'
 import { Daemon, defer } from './support/index.mjs'
 import { Wire } from './support/wire.mjs'
 
