@@ -7,3 +7,6 @@ s/^const BACKEND = editor\('backend'\)$/const BACKEND = sign({ sub: 'backend', w
 
 # "Take a backup where you relied on the deleted text in an export or a download"
 /^has_secret\(\) \{ sync-daemon export /,/^#> 0$/{/^#> 1$/d}
+
+# "Give new documents names without empty, `.` or `..` segments"
+s#'notes/\.\./c#'notes/..c#
