@@ -120,6 +120,7 @@ impl Handshake {
         holders.load(&url).await.map_err(unreadable)?;
         headers.insert(WANTS_HOLDER, HeaderValue::from_static("1"));
 
+        // The probe carries no token, so a revoked peer is found out before it gets ours.
         if probes {
             self.ask_holder(verifier, holders, target, headers.clone()).await?;
         }
@@ -128,6 +129,7 @@ impl Handshake {
         }
 
         let upgraded = self.upgrade_with_token(target, headers).await?;
+        // A peer that gave no proof names its holder only now, and that one may be revoked too.
         if let Some(holder) = Holder::read(&upgraded.1) {
             holders.note(&url, holder, Evidence::Word);
         }
